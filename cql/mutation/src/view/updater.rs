@@ -132,17 +132,58 @@ impl ViewUpdater {
         self.projection.copied.iter().chain(self.key_cell)
     }
 
-    /// Adds the cells that it needs of the rows that a write changes: its [columns](Self::columns), but of an indexed
-    /// collection only the elements that the write names, if those are few and no other can change.
+    /// Adds the cells that it needs of the rows that a write changes: its [columns](Self::columns), but of indexed or copied
+    /// collections only the elements that the write names, if those are few and no other can change or move.
     pub fn add_needed_cells(&self, update: &PartitionUpdate, cells: &mut ColumnSet) {
-        match self.named_elements(update) {
-            Some((number, paths)) => {
-                for path in paths {
-                    cells.insert_element(number, path);
+        if let Some((number, paths)) = self.named_elements(update) {
+            for path in paths {
+                cells.insert_element(number, path);
+            }
+        } else if let Some(named) = self.named_copies(update) {
+            let is_simple = |number: &ColumnNumber| {
+                let column = self.base.column_by_number(*number);
+                column.is_none_or(|column| !column.ty.is_multi_cell())
+            };
+            for number in self.columns().filter(is_simple) {
+                cells.insert(number);
+            }
+            for (number, path) in named {
+                cells.insert_element(number, path);
+            }
+        } else {
+            self.columns().for_each(|number| cells.insert(number));
+        }
+    }
+
+    /// The elements that a write names in the columns of a materialized view. Returns `None` if the write can change other
+    /// elements or the key of a view row, which takes all cells along.
+    fn named_copies<'u>(
+        &self,
+        update: &'u PartitionUpdate,
+    ) -> Option<Vec<(ColumnNumber, &'u [u8])>> {
+        self.definition.materialized()?;
+        if self.follows_spelling || update.deletion.is_some() || !update.tombstones.is_empty() {
+            return None;
+        }
+        let mut named = Vec::new();
+        for (_, row) in written_rows(update) {
+            let row = row.as_ref();
+            if row.deletion().is_some() || row.written_clustering().is_some() {
+                return None;
+            }
+            for (number, column) in row.cells() {
+                if Some(number) == self.key_cell {
+                    return None;
+                }
+                if matches!(column, ColumnRef::Complex(_))
+                    && self.projection.copied.contains(number)
+                {
+                    let paths = named_paths(row, number)?;
+                    named.extend(paths.into_iter().map(|path| (number, path)));
                 }
             }
-            None => self.columns().for_each(|number| cells.insert(number)),
         }
+        (named.len() <= NAMED_ELEMENTS_MAX).then_some(named)
     }
 
     fn named_elements<'u>(

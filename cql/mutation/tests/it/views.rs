@@ -653,4 +653,39 @@ proptest! {
             prop_assert_eq!(found, expected);
         }
     }
+
+    #[test]
+    fn the_needed_cells_of_a_row_give_the_same_view(before in vec(write(), 0..4), last in write()) {
+        let mut long = RowBuilder::new();
+        long.cell(ColumnNumber(A), CellRef::live(WriteTime(1), b"a"));
+        for key in 0..128_u8 {
+            long.element(ColumnNumber(M), &[key], CellRef::live(WriteTime(1), b"abcdef"));
+        }
+        let long = PartitionUpdate::of_row(clustering(0), long.finish());
+        let stored = before.iter().fold(long, |all, write| all.merge(write.update(0)));
+        for updater in updaters().iter().filter(|updater| !updater.view().is_index()) {
+            let write = Mutation::new(updater.base(), partition(1), last.update(0));
+            let (mut cells, mut narrowed) = (ColumnSet::new(), stored.clone());
+            updater.add_needed_cells(&write.update, &mut cells);
+            for (_, row) in &mut narrowed.rows {
+                if let Some(less) = merge_wanted(&[RowBuf::as_ref(row).into()], &cells) {
+                    *row = less;
+                }
+            }
+            if matches!(last.kind, 5 | 6 | 8..=12) {
+                prop_assert!(narrowed.rows.iter().all(|(_, row)| row.as_bytes().len() < 1_100));
+            }
+            let built = Mutation::new(updater.base(), partition(1), stored.clone());
+            let [found, expected] = [&narrowed, &stored].map(|old| {
+                let (mut out, mut view) = (ViewUpdates::default(), Store::new());
+                updater.assert_rows(&built, Seconds(0), &mut out);
+                updater.derive(&write, old, Seconds(0), &mut out);
+                for update in &out.updates {
+                    apply(&mut view, &update.mutation);
+                }
+                [0, 15, 500].map(|now| read_view(updater.view(), &view, Seconds(now)))
+            });
+            prop_assert_eq!(found, expected);
+        }
+    }
 }
