@@ -184,6 +184,19 @@ pub(crate) struct Statements {
     level: Consistency,
 }
 
+/// Brings a node into the state in which it serves conditional updates after its first second of them.
+///
+/// Until then they store their ballots, and a partition that has one goes on doing so.
+pub(crate) fn warm_up_conditional_updates(node: &mut InProcess) -> BenchResult {
+    node.with_client(async |client| {
+        client
+            .query("INSERT INTO bench.conditional (key) VALUES (0x00) IF NOT EXISTS")
+            .await?;
+        Ok(())
+    })?;
+    node.await_updates_without_ballot()
+}
+
 /// Creates the tables.
 pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> BenchResult<Statements> {
     let keyspace = format!(

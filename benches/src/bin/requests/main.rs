@@ -82,6 +82,9 @@ fn main() -> BenchResult {
         if case.is_after_flush() {
             node.flush()?;
         }
+        if case == Case::LwtInsert && only.as_deref().is_none_or(|name| name.starts_with("lwt")) {
+            cases::warm_up_conditional_updates(&mut node)?;
+        }
         let frames = Frames::encode(case, &statements, rows, points, in_flight.into());
         // A case that fills the table for others runs once even if it is not selected.
         let wanted = only.as_deref().is_none_or(|name| name == case.name());

@@ -13,7 +13,7 @@ use messina_tests::client::{Connection, SUPERUSER};
 use node_config::{Authenticator, Authorizer, Bytes, Config, Host, Machine, Seed, Seeds};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeResponses};
 use node_env::spawn::RealSpawnOptions;
-use node_env::{Deadline, Env, TaskGroup};
+use node_env::{Deadline, Env, NodeClock, TaskGroup};
 use node_group0::{ChangeTimeouts, Group0Options, LogRetention};
 use node_query::{QueryLimits, QueryOptions};
 use node_rpc::TcpNetwork;
@@ -30,6 +30,9 @@ const PIPE_BYTES: usize = 256 << 10;
 /// Bytes of a frame's header; the last four are the length of what follows.
 const HEADER_BYTES: usize = 9;
 
+/// How often it looks whether conditional updates still store their ballots.
+const BALLOT_POLLS_MAX: u32 = 600;
+
 /// A node and the runtime it lives in.
 pub(crate) struct InProcess {
     runtime: LocalRuntime,
@@ -45,6 +48,7 @@ pub(crate) struct InProcess {
 struct Node {
     shard: Shard,
     storage: Storage,
+    clock: Arc<NodeClock>,
     control: Rc<TaskGroup>,
 }
 
@@ -90,6 +94,7 @@ impl Node {
 
         Ok(Self {
             shard,
+            clock: Arc::clone(&shared.env.clock),
             storage: shared.storage,
             control: tasks,
         })
@@ -165,6 +170,19 @@ impl InProcess {
         })
     }
 
+    /// Waits until conditional updates store no ballot, which they do for about a second from the first one of a run.
+    pub(crate) fn await_updates_without_ballot(&self) -> BenchResult {
+        self.runtime.block_on(async {
+            for _ in 0..BALLOT_POLLS_MAX {
+                if !self.coordinator.clock.conditional_times().was_refused() {
+                    return Ok(());
+                }
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+            Err("conditional updates still store their ballots".into())
+        })
+    }
+
     /// Writes the memtable into the engine.
     pub(crate) fn flush(&mut self) -> BenchResult {
         for node in self.others.iter().chain([&self.coordinator]) {
@@ -189,6 +207,7 @@ impl InProcess {
                 shard,
                 storage,
                 control,
+                ..
             } in others.into_iter().chain([coordinator])
             {
                 shard.replica.store().close(deadline()).await?;
