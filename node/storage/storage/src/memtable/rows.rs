@@ -12,8 +12,8 @@ use super::row::{NewRow, Row};
 /// A deque becomes a map rather than shift more rows than this.
 const FEW: usize = 16;
 
-/// A longer deque becomes a map, so that neither its growth nor that step keeps the shard for long.
-const DEQUE_ROWS_MAX: usize = 1_024;
+/// A longer deque becomes a map, so that neither its growth nor that step keeps the shard for over a millisecond.
+const DEQUE_ROWS_MAX: usize = 8_192;
 
 /// About what a row takes beside its bytes. Growth leaves a deque half empty, as ascending keys do
 /// the nodes of a map, and the rest is for its inner nodes.
