@@ -110,7 +110,9 @@ impl RowBuf {
         }
     }
 
-    pub(crate) fn merged_by_cell(a: RowRef<'_>, b: RowRef<'_>) -> Self {
+    /// The merge of two rows, for a caller that has found that `b` does not [replace](replaces) `a`.
+    #[must_use]
+    pub fn merged_by_cell(a: RowRef<'_>, b: RowRef<'_>) -> Self {
         let mut out = Vec::with_capacity(a.as_bytes().len() + b.as_bytes().len());
         merge(a, b, &mut out);
         Self::from_written(out)

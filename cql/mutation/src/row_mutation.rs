@@ -161,14 +161,19 @@ impl<'a> RowMutation<'a> {
         self.plain_columns
     }
 
+    /// Whether the row [`replaces`] a stored one.
+    #[must_use]
+    #[inline]
+    pub fn replaces(&self, old: RowRef<'_>) -> bool {
+        self.plain_columns
+            .and_then(|columns| replaces_plain((self.min_timestamp, columns), old))
+            .unwrap_or_else(|| replaces(self.row, old))
+    }
+
     /// Merges the row into a stored one. A row that replaces one of its length takes its memory.
     pub fn merge_into(&self, stored: &mut RowBuf) {
         let old = stored.as_ref();
-        let is_replaced = self
-            .plain_columns
-            .and_then(|columns| replaces_plain((self.min_timestamp, columns), old))
-            .unwrap_or_else(|| replaces(self.row, old));
-        if is_replaced {
+        if self.replaces(old) {
             stored.overwrite(self.row);
         } else {
             *stored = RowBuf::merged_by_cell(old, self.row);

@@ -1,14 +1,17 @@
-//! One row in memory: whole, in a few versions if it is long, or in parts if it is large.
+//! One row in memory: inline if it is tiny, whole, in a few versions if it is long, or in parts if it is large.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use cql_mutation::{
     LargeRow, RowBuf, RowMutation, RowParts, RowRef, SHORT_ROW_BYTES, VersionBuf, VersionRef,
-    WHOLE_ROW_PARTS_MAX, is_worth_deferring,
+    WHOLE_ROW_PARTS_MAX, is_worth_deferring, replaces,
 };
 
 use super::row_versions::RowVersions;
+
+/// A row of up to so many bytes needs no allocation. Two values of eight bytes fit.
+const INLINE_BYTES: usize = 30;
 
 /// A row of more bytes than this is a large one.
 pub(crate) const fn large_row_bytes(part_bytes: usize) -> usize {
@@ -25,11 +28,40 @@ fn allocated_bytes(bytes: usize) -> usize {
 /// A row that updates are merged into. One that has grown is divided, so that an update does not cost all of it.
 #[derive(Debug)]
 pub(crate) enum Row {
+    Inline(InlineRow),
     Whole(RowBuf),
     Divided(Box<DividedRow>),
 }
 
-/// These share one box, so that a [`Row`] is no larger than a whole one.
+/// A row that lies beside its key. The allocations of one time series would be scattered among those of all others, so a
+/// flush and the freeing of the memtable would miss the TLB at each row.
+#[derive(Debug)]
+pub(crate) struct InlineRow {
+    len: u8,
+    bytes: [u8; INLINE_BYTES],
+}
+
+impl InlineRow {
+    /// `None` if the row does not fit, or parts are so small that it is a large one.
+    #[inline]
+    fn new(row: RowRef<'_>, part_bytes: usize) -> Option<Self> {
+        let row = row.as_bytes();
+        if row.len() > INLINE_BYTES || row.len() > large_row_bytes(part_bytes) {
+            return None;
+        }
+        let mut bytes = [0; INLINE_BYTES];
+        bytes.get_mut(..row.len())?.copy_from_slice(row);
+        let len = u8::try_from(row.len()).ok()?;
+        Some(Self { len, bytes })
+    }
+
+    #[inline]
+    fn row(&self) -> RowRef<'_> {
+        RowRef::trusted(self.bytes.get(..usize::from(self.len)).unwrap_or_default())
+    }
+}
+
+/// These share one box, so that they do not make a [`Row`] larger.
 #[derive(Debug)]
 pub(crate) enum DividedRow {
     Versions(RowVersions),
@@ -58,16 +90,28 @@ impl NewRow for RowBuf {
 impl NewRow for &RowMutation<'_> {
     #[inline]
     fn into_row(self, part_bytes: usize) -> Row {
-        Row::new(self.row().to_buf(), part_bytes)
+        match InlineRow::new(self.row(), part_bytes) {
+            Some(inline) => Row::Inline(inline),
+            None => Row::new(self.row().to_buf(), part_bytes),
+        }
     }
 
     #[inline]
     fn merge_into_row(self, old: &mut Row, part_bytes: usize) {
         match old {
+            Row::Inline(stored) => {
+                *old = if self.replaces(stored.row()) {
+                    self.into_row(part_bytes)
+                } else {
+                    Row::new(RowBuf::merged_by_cell(stored.row(), self.row()), part_bytes)
+                };
+            }
             Row::Whole(stored) if !defers(self.row(), stored) => {
                 self.merge_into(stored);
                 if stored.as_bytes().len() > large_row_bytes(part_bytes) {
                     *old = Row::of_large(LargeRow::new(stored.as_ref(), part_bytes));
+                } else if let Some(inline) = InlineRow::new(stored.as_ref(), part_bytes) {
+                    *old = Row::Inline(inline);
                 }
             }
             Row::Whole(_) | Row::Divided(_) => old.merge(self.row().to_buf(), part_bytes),
@@ -85,6 +129,8 @@ impl Row {
     pub(super) fn new(row: RowBuf, part_bytes: usize) -> Self {
         if row.as_bytes().len() > large_row_bytes(part_bytes) {
             Self::of_large(LargeRow::new(row.as_ref(), part_bytes))
+        } else if let Some(inline) = InlineRow::new(row.as_ref(), part_bytes) {
+            Self::Inline(inline)
         } else {
             Self::Whole(row)
         }
@@ -97,6 +143,15 @@ impl Row {
     pub(super) fn merge(&mut self, new: RowBuf, part_bytes: usize) {
         let (bytes, bytes_max) = (new.as_bytes().len(), large_row_bytes(part_bytes));
         match self {
+            Self::Inline(old) if bytes <= bytes_max => {
+                let merged = if replaces(new.as_ref(), old.row()) {
+                    new
+                } else {
+                    RowBuf::merged_by_cell(old.row(), new.as_ref())
+                };
+                *self = Self::new(merged, part_bytes);
+                return;
+            }
             Self::Whole(old) if bytes <= bytes_max => {
                 *self = if defers(new.as_ref(), old) && old.as_bytes().len() + bytes <= bytes_max {
                     let versions = RowVersions::new(old.clone(), new);
@@ -106,7 +161,7 @@ impl Row {
                 };
                 return;
             }
-            Self::Whole(_) => {}
+            Self::Inline(_) | Self::Whole(_) => {}
             Self::Divided(divided) => match &mut **divided {
                 DividedRow::Versions(old) if old.version_bytes() + bytes <= bytes_max => {
                     if old.defers(new.as_ref()) {
@@ -143,6 +198,7 @@ impl Row {
     #[inline]
     pub(crate) fn as_ref(&self) -> RowRef<'_> {
         match self {
+            Self::Inline(row) => row.row(),
             Self::Whole(row) => row.as_ref(),
             Self::Divided(divided) => match &**divided {
                 DividedRow::Versions(versions) => versions.whole_row().as_ref(),
@@ -154,14 +210,15 @@ impl Row {
     /// The versions whose merge is [`Row::as_ref`], for a reader that needs only some cells.
     #[inline]
     pub(crate) fn unmerged(&self) -> impl Iterator<Item = VersionRef<'_>> {
-        let (only, versions): (Option<&RowBuf>, &[VersionBuf]) = match self {
-            Self::Whole(row) => (Some(row), &[]),
+        let (only, versions): (Option<RowRef<'_>>, &[VersionBuf]) = match self {
+            Self::Inline(row) => (Some(row.row()), &[]),
+            Self::Whole(row) => (Some(row.as_ref()), &[]),
             Self::Divided(divided) => match &**divided {
                 DividedRow::Versions(versions) => (None, versions.all_versions()),
-                DividedRow::Large(large) => (Some(large.head()), &[]),
+                DividedRow::Large(large) => (Some(large.head().as_ref()), &[]),
             },
         };
-        let only = only.map(RowBuf::as_ref).map(VersionRef::from);
+        let only = only.map(VersionRef::from);
         only.into_iter()
             .chain(versions.iter().map(VersionBuf::as_ref))
     }
@@ -170,6 +227,7 @@ impl Row {
     #[inline]
     pub(crate) fn is_long(&self) -> bool {
         match self {
+            Self::Inline(_) => false,
             Self::Whole(row) => row.as_bytes().len() > SHORT_ROW_BYTES,
             Self::Divided(_) => true,
         }
@@ -179,7 +237,7 @@ impl Row {
     #[inline]
     pub(crate) fn parts(&self) -> Option<&Arc<RowParts>> {
         match self {
-            Self::Whole(_) => None,
+            Self::Inline(_) | Self::Whole(_) => None,
             Self::Divided(divided) => match &**divided {
                 DividedRow::Versions(_) => None,
                 DividedRow::Large(large) => Some(large.parts()),
@@ -191,6 +249,7 @@ impl Row {
     #[inline]
     pub(super) fn heap_bytes(&self) -> usize {
         match self {
+            Self::Inline(_) => 0,
             Self::Whole(row) => allocated_bytes(row.as_bytes().len()),
             Self::Divided(divided) => size_of::<DividedRow>() + divided.held_bytes(),
         }
@@ -302,7 +361,29 @@ mod tests {
 
     #[test]
     fn large_rows_cost_others_nothing() {
-        assert_eq!(size_of::<Row>(), size_of::<RowBuf>());
+        assert_eq!(size_of::<Row>(), INLINE_BYTES + 2);
+    }
+
+    #[test]
+    fn a_row_needs_no_allocation_while_it_is_tiny() {
+        let write = |time: i64, bytes: usize| {
+            let (mut row, at) = (RowBuilder::new(), WriteTime(time));
+            row.liveness(Liveness::non_expiring(at));
+            row.set(ColumnNumber(0), at, &[1; 8]);
+            row.set(ColumnNumber(1), at, &vec![2; bytes]);
+            row.finish()
+        };
+        let mut model = write(1, 8);
+        let mut row = Row::new(model.clone(), PART_BYTES);
+        // The write time and the length of a value, and whether the row is inline afterwards.
+        for (time, bytes, is_inline) in [(3, 9, true), (2, 50, true), (4, 10, false), (5, 0, true)]
+        {
+            model = model.merged(&write(time, bytes));
+            row.merge(write(time, bytes), PART_BYTES);
+            assert_eq!(row.as_ref(), model.as_ref());
+            assert_eq!(row.heap_bytes() == 0, is_inline);
+            assert_eq!(row.unmerged().count(), 1);
+        }
     }
 
     #[test]
