@@ -10,6 +10,7 @@ use super::check::check;
 use super::columns::{Cells, ColumnRef, RawColumns};
 use super::format::{FLAG_CLUSTERING, FLAG_MARKER, HEAD_FORMAT, REFERENCE_FORMAT, ROW_FORMAT};
 use super::front::{Front, WrittenClustering, narrow_base, read_front};
+use super::write::HEADER_BYTES;
 use crate::codec::{DecodeError, Reader};
 
 /// A borrowed row; copying it copies a pointer.
@@ -211,6 +212,19 @@ impl<'a> RowRef<'a> {
 
     #[inline]
     pub(crate) fn front(self) -> Option<Front<'a>> {
+        // Most rows have nothing in their front but the base time.
+        if let Some((&[_, flags @ (0 | FLAG_MARKER), base @ ..], columns)) =
+            self.0.split_first_chunk::<HEADER_BYTES>()
+        {
+            let base = narrow_base(base);
+            return Some(Front {
+                base,
+                liveness: (flags == FLAG_MARKER).then_some(Liveness::non_expiring(base)),
+                deletion: None,
+                clustering: None,
+                columns: Reader::new(columns),
+            });
+        }
         let mut reader = Reader::new(self.0);
         let _format = reader.byte()?;
         let flags = reader.byte()?;
