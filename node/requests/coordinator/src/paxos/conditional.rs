@@ -116,8 +116,9 @@ impl Paxos {
         if !state.feature_enabled(ClusterFeature::LightweightTransactions) {
             return Err(WriteError::Rejected(WriteCause::PaxosDisabled));
         }
-        self.check_size(partition, conditional.write_bytes())?;
-        if conditional.write_bytes() + partition.key.as_bytes().len() >= SHORT_WRITE_BYTES
+        let bytes = conditional.write_bytes();
+        self.check_size(partition, bytes)?;
+        if bytes + partition.key.as_bytes().len() >= SHORT_WRITE_BYTES
             && let Some(route) = state
                 .route(table.id)
                 .filter(|route| !route.views().is_empty())

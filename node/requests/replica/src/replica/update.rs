@@ -87,12 +87,16 @@ impl Replica {
         let (range, now) = (SpaceRange::whole(place.space), self.clock.expiry_seconds());
         let (mut found, mut depends_on) = (Found::default(), LogPosition::NONE);
         if let Some(command) = update.operation.read(&update.table, now) {
-            let Some(output) = self
+            let token = command
+                .only_slice()
+                .and_then(|(key, _)| (*key == update.key).then_some(update.token));
+            let read = self
                 .store
-                .read_now(&update.table, &command, &[range], LiveRows)
-                .transpose()
-            else {
-                return Ok(None);
+                .try_read_inline(&update.table, &command, token, &[range]);
+            let output = match read.transpose() {
+                None => return Ok(None),
+                Some(Err(error)) if error.is_would_block() => return Ok(None),
+                Some(output) => output,
             };
             (found.rows, depends_on) = complete_rows(output, &command)?;
         }
@@ -377,8 +381,12 @@ impl Replica {
             }]
         });
         // Ballots of other nodes must not move this node's clock at its next start.
-        let assigned = matches!(response, Updated::Conditional(_) | Updated::Totals(_))
-            .then(|| self.clock.newest_time());
+        let assigned = match response {
+            // Its write time came from `request_time`, so the clock need not be read again.
+            Updated::Conditional(_) => Some(self.clock.last_request_time()),
+            Updated::Totals(_) => Some(self.clock.newest_time()),
+            Updated::Vote(_) => None,
+        };
         let origin = Origin {
             assigned,
             fencing_token: *fencing_token,
