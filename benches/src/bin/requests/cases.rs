@@ -80,11 +80,19 @@ pub(crate) enum Case {
     UnloggedBatch,
     /// The same, logged. With several nodes it goes through the batchlog.
     LoggedBatch,
+    /// UPDATE of five columns in a strongly consistent table.
+    StrongWrite,
+    /// SELECT of such a row at QUORUM, which passes a read barrier.
+    StrongRead,
+    /// `StrongWrite` with a condition that holds.
+    StrongLwtUpdate,
+    /// The same as a transaction.
+    OnePartition,
 }
 
 impl Case {
     /// All of them.
-    pub(crate) const ALL: [Self; 27] = [
+    pub(crate) const ALL: [Self; 31] = [
         Self::Options,
         Self::Insert,
         Self::Overwrite,
@@ -112,6 +120,10 @@ impl Case {
         Self::PartitionBatch,
         Self::UnloggedBatch,
         Self::LoggedBatch,
+        Self::StrongWrite,
+        Self::StrongRead,
+        Self::StrongLwtUpdate,
+        Self::OnePartition,
     ];
 
     /// Its name in arguments and in the table.
@@ -144,6 +156,10 @@ impl Case {
             Self::PartitionBatch => "partition-batch",
             Self::UnloggedBatch => "unlogged-batch",
             Self::LoggedBatch => "logged-batch",
+            Self::StrongWrite => "strong-write",
+            Self::StrongRead => "strong-read",
+            Self::StrongLwtUpdate => "strong-lwt-update",
+            Self::OnePartition => "one-partition",
         }
     }
 
@@ -182,6 +198,16 @@ pub(crate) struct Statements {
     lwt_update: Vec<u8>,
     counter: Vec<u8>,
     level: Consistency,
+    strong: StrongStatements,
+}
+
+/// They are empty until [`prepare_strong`].
+#[derive(Default)]
+struct StrongStatements {
+    write: Vec<u8>,
+    read: Vec<u8>,
+    lwt_update: Vec<u8>,
+    transaction: Vec<u8>,
 }
 
 /// Brings a node into the state in which it serves conditional updates after its first second of them.
@@ -232,6 +258,7 @@ pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> BenchResult<Stateme
         let counter = "UPDATE bench.counters SET n = n + 1 WHERE key = ?";
         Ok(Statements {
             level,
+            strong: StrongStatements::default(),
             lwt_insert: client.prepare(lwt_insert).await?.id,
             lwt_update: client.prepare(lwt_update).await?.id,
             counter: client.prepare(counter).await?.id,
@@ -245,6 +272,38 @@ pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> BenchResult<Stateme
             reversed_slice: client.prepare(&reversed_slice).await?.id,
         })
     })
+}
+
+/// Creates the strongly consistent table. The ticks of its groups would add to the counts of earlier cases.
+pub(crate) fn prepare_strong(
+    node: &mut InProcess,
+    statements: &mut Statements,
+    replicas: u8,
+    has_role: bool,
+) -> BenchResult {
+    let keyspace = format!(
+        "CREATE KEYSPACE strong WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {replicas}}} AND consistency = 'global'"
+    );
+    let table = "CREATE TABLE strong.standard (key blob PRIMARY KEY, c0 blob, c1 blob, c2 blob, c3 blob, c4 blob)";
+    let grant = has_role.then_some("GRANT ALL ON strong.standard TO staff");
+    let write = "UPDATE strong.standard SET c0 = ?, c1 = ?, c2 = ?, c3 = ?, c4 = ? WHERE key = ?";
+    let read = "SELECT key, c0, c1, c2, c3, c4 FROM strong.standard WHERE key = ?";
+    let lwt_update = format!("{write} IF c0 >= 0x00");
+    let transaction = format!(
+        "BEGIN TRANSACTION LET old = (SELECT c0 FROM strong.standard WHERE key = ?); IF old.c0 >= 0x00 THEN {write}; END IF COMMIT TRANSACTION"
+    );
+    statements.strong = node.with_client(async |client| {
+        for statement in [keyspace.as_str(), table].into_iter().chain(grant) {
+            client.query(statement).await?;
+        }
+        Ok(StrongStatements {
+            write: client.prepare(write).await?.id,
+            read: client.prepare(read).await?.id,
+            lwt_update: client.prepare(&lwt_update).await?.id,
+            transaction: client.prepare(&transaction).await?.id,
+        })
+    })?;
+    Ok(())
 }
 
 /// Encoded requests, in windows.
@@ -284,6 +343,10 @@ impl Frames {
             | Case::LwtUpdate
             | Case::Counter
             | Case::ExpiringPoints
+            | Case::StrongWrite
+            | Case::StrongRead
+            | Case::StrongLwtUpdate
+            | Case::OnePartition
             | Case::UncachedRead
             | Case::EngineRead => rows,
             Case::Scan | Case::Count => 4,
@@ -416,6 +479,26 @@ fn request(
         Case::PartitionBatch | Case::UnloggedBatch | Case::LoggedBatch => {
             batch(out, stream, case, statements, number);
         }
+        Case::StrongWrite | Case::StrongRead | Case::StrongLwtUpdate | Case::OnePartition => {
+            strong(out, stream, case, &statements.strong, number);
+        }
+    }
+}
+
+fn strong(out: &mut BytesMut, stream: i16, case: Case, ids: &StrongStatements, number: u64) {
+    let (key, level) = (row_key(number), Consistency::Quorum);
+    if case == Case::StrongRead {
+        return execute_at(out, stream, level, &ids.read, &[&key]);
+    }
+    let [c0, c1, c2, c3, c4] = [0, 1, 2, 3, 4].map(|at| column_bytes(number + at, 1));
+    let row: [&[u8]; 6] = [&c0, &c1, &c2, &c3, &c4, &key];
+    if case == Case::StrongWrite {
+        execute_at(out, stream, level, &ids.write, &row);
+    } else if case == Case::StrongLwtUpdate {
+        execute_at(out, stream, level, &ids.lwt_update, &row);
+    } else {
+        let values: [&[u8]; 7] = [&key, &c0, &c1, &c2, &c3, &c4, &key];
+        execute_at(out, stream, level, &ids.transaction, &values);
     }
 }
 

@@ -68,7 +68,7 @@ fn main() -> BenchResult {
         return Err(format!("--engine takes one of {}", names.join(", ")).into());
     };
     let mut node = InProcess::boot(nodes, &**engine, role.is_some())?;
-    let statements = cases::prepare(&mut node, nodes)?;
+    let mut statements = cases::prepare(&mut node, nodes)?;
     cases::log_in(&mut node, role.as_deref())?;
     let mut table = Table::new(&[
         "case",
@@ -85,11 +85,14 @@ fn main() -> BenchResult {
         if case == Case::LwtInsert && only.as_deref().is_none_or(|name| name.starts_with("lwt")) {
             cases::warm_up_conditional_updates(&mut node)?;
         }
+        if case == Case::StrongWrite {
+            cases::prepare_strong(&mut node, &mut statements, nodes, role.is_some())?;
+        }
         let frames = Frames::encode(case, &statements, rows, points, in_flight.into());
         // A case that fills the table for others runs once even if it is not selected.
         let wanted = only.as_deref().is_none_or(|name| name == case.name());
         if !wanted {
-            if case.fills() {
+            if case.fills() || case == Case::StrongWrite {
                 node.send_all(&frames)?;
             }
             continue;
