@@ -165,8 +165,10 @@ impl Driver {
 
     /// While more entries are on their way, followers learn of commits from these. It ends with the term.
     pub fn defer_commit_messages(&mut self, group: GroupId, is_deferred: bool) {
-        if let Ok(group) = self.group(group) {
-            group.defer_commit_messages(is_deferred);
+        if let Some(running) = self.groups.get_mut(&group)
+            && running.defer_commit_messages(is_deferred)
+        {
+            self.dirty.insert(group);
         }
     }
 
@@ -421,6 +423,18 @@ impl Driver {
     #[must_use]
     pub fn position(&self, group: GroupId) -> Option<GroupPosition> {
         Some(self.groups.get(&group)?.position())
+    }
+
+    /// The term in which this member leads a group. Unlike [`Driver::position`], it does not look at the log.
+    #[must_use]
+    pub fn led_term(&self, group: GroupId) -> Option<u64> {
+        self.groups.get(&group)?.led_term()
+    }
+
+    /// The leader of a group, if this member knows one.
+    #[must_use]
+    pub fn leader(&self, group: GroupId) -> Option<MemberId> {
+        self.groups.get(&group)?.leader()
     }
 
     /// Whether this member leads a group, and is not transferring that.

@@ -288,6 +288,10 @@ impl Group {
         self.raw.raft.state == StateRole::Leader
     }
 
+    pub(crate) fn led_term(&self) -> Option<u64> {
+        self.is_leader().then_some(self.raw.raft.term)
+    }
+
     pub(crate) fn leader(&self) -> Option<MemberId> {
         MemberId::new(self.raw.raft.leader_id)
     }
@@ -354,14 +358,18 @@ impl Group {
         self.failed.is_none() && self.is_leader() && self.raw.raft.lead_transferee.is_none()
     }
 
-    pub(crate) fn defer_commit_messages(&mut self, is_deferred: bool) {
+    /// Returns whether that has made messages.
+    pub(crate) fn defer_commit_messages(&mut self, is_deferred: bool) -> bool {
         let was_deferred = !self.raw.raft.should_bcast_commit();
         self.raw.skip_bcast_commit(is_deferred);
         // No later commit would tell them of the last ones.
         let log = &self.raw.raft.raft_log;
-        if was_deferred && !is_deferred && self.is_leader() && log.committed == log.last_index() {
+        let is_due =
+            was_deferred && !is_deferred && self.is_leader() && log.committed == log.last_index();
+        if is_due {
             self.call(|raw| raw.raft.bcast_append());
         }
+        is_due
     }
 
     pub(crate) fn replicated(&self) -> u64 {

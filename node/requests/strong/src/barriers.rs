@@ -122,7 +122,7 @@ impl Barriers {
         // No request joins a barrier that has already begun, because its index may precede a write
         // that was acknowledged before the request came.
         let waiters = std::mem::take(&mut self.next);
-        let timeout = if driver.position(group).is_some_and(|own| own.is_leader) {
+        let timeout = if driver.led_term(group).is_some() {
             self.has_led = true;
             LEADER_TIMEOUT
         } else {

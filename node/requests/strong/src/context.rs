@@ -233,7 +233,7 @@ impl Context {
 
     /// The node that leads a group, as far as this member knows.
     pub(crate) fn leader_host(&self, group: GroupId, identity: Identity) -> Option<HostId> {
-        let leader = self.driver.position(group)?.leader?;
+        let leader = self.driver.leader(group)?;
         Some(replica_of(self.route(identity).tablet(identity.last), leader)?.host)
     }
 }

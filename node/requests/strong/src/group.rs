@@ -239,13 +239,12 @@ impl Group {
     pub(crate) fn write(&mut self, request: Request, cx: &mut Context) {
         self.wake(cx);
         self.follow_term(cx);
-        let leader = cx.driver.position(self.id).filter(|at| at.is_leader);
-        match leader {
-            Some(position) => {
+        match cx.driver.led_term(self.id) {
+            Some(term) => {
                 if let Err(error) = full_disk::check_write(&request.operation, cx) {
                     return request.responder.respond(Err(Refusal::Failed(error)));
                 }
-                let new = || Box::new(Leader::new(position.term));
+                let new = || Box::new(Leader::new(term));
                 self.leader
                     .get_or_insert_with(new)
                     .add(request, &self.proposals);
@@ -260,10 +259,7 @@ impl Group {
     /// Queues a barrier, unless another replica would pass it sooner.
     pub(crate) fn barrier(&mut self, request: Request, cx: &mut Context) {
         self.wake(cx);
-        let has_leader = cx
-            .driver
-            .position(self.id)
-            .is_some_and(|at| at.leader.is_some());
+        let has_leader = cx.driver.leader(self.id).is_some();
         if self.machine.is_none() || self.is_copying || !has_leader {
             return request
                 .responder
@@ -285,8 +281,7 @@ impl Group {
     /// Sends the requests of a term that has ended to the next leader.
     fn follow_term(&mut self, cx: &Context) {
         let Some(leader) = &self.leader else { return };
-        let position = cx.driver.position(self.id);
-        if !position.is_some_and(|at| at.is_leader && at.term == leader.term)
+        if cx.driver.led_term(self.id) != Some(leader.term)
             && let Some(leader) = self.leader.take()
         {
             leader.retry_all(cx.leader_host(self.id, self.identity));
@@ -295,10 +290,9 @@ impl Group {
 
     /// The term that it leads, once it has applied all entries of earlier ones.
     pub(crate) fn ready_term(&self, cx: &Context) -> Option<u64> {
-        let position = cx.driver.position(self.id)?;
-        let is_ready =
-            self.applied_term == position.term || injected_bug!(cx.bugs, LeadBeforeApplying);
-        (position.is_leader && is_ready).then_some(position.term)
+        let term = cx.driver.led_term(self.id)?;
+        let is_ready = self.applied_term == term || injected_bug!(cx.bugs, LeadBeforeApplying);
+        is_ready.then_some(term)
     }
 
     fn as_leader(&mut self, cx: &Context) -> Option<(&mut Leader, Scope<'_>)> {

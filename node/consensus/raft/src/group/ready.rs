@@ -60,9 +60,10 @@ impl Group {
         }
         self.retry_snapshots();
         self.propose_pending();
-        let (id, voters) = (self.id, self.members.all_voters());
-        self.waiters
-            .expire(now, |operation| timeout_text(id, operation, &voters, dead));
+        let (id, members) = (self.id, &self.members);
+        let explain =
+            |operation: &'static str| timeout_text(id, operation, &members.all_voters(), dead);
+        self.waiters.expire(now, explain);
     }
 
     pub(crate) fn persisted(&mut self, number: u64) {
@@ -147,8 +148,8 @@ impl Group {
             let term = self.raw.raft.term;
             self.term_write = TermWrite { term, number };
         }
-        let snapshot =
-            Some(Snapshot::from_proto(ready.snapshot())).filter(|snapshot| snapshot.index > 0);
+        let has_snapshot = ready.snapshot().get_metadata().index > 0;
+        let snapshot = has_snapshot.then(|| Snapshot::from_proto(ready.snapshot()));
         if let Some(snapshot) = &snapshot {
             self.install_snapshot(number, snapshot);
         }
