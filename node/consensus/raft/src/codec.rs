@@ -85,7 +85,11 @@ impl Payload {
     /// The bytes of what an entry holds, for storing beside its index and term.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::new();
+        let mut out = match self {
+            // Its kind and its length come first.
+            Self::Command(data) => Vec::with_capacity(1 + 10 + data.len()),
+            Self::Empty | Self::Members(_) => Vec::new(),
+        };
         self.write(&mut out);
         out
     }

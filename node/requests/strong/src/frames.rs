@@ -85,6 +85,11 @@ impl Frames {
         }
     }
 
+    /// Adds the row of an entry of a Raft log.
+    pub(crate) fn push_entry(&mut self, row: Mutation) {
+        self.push_part((vec![row], Vec::new()), None);
+    }
+
     /// Adds the writes of a committed entry, with the archive times of the first ones.
     pub(crate) fn push_writes(
         &mut self,

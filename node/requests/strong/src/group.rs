@@ -18,7 +18,7 @@ use crate::handle::Request;
 use crate::invariants::Watermarks;
 use crate::leader::{Leader, Proposal, REQUESTS_MAX, Scope};
 use crate::leader_returns::LeaderReturns;
-use crate::log_store::{GroupRows, Identity, Stored};
+use crate::log_store::{GroupRows, Identity, LogPartition, Stored};
 use crate::operation::{Outcome, Refusal};
 use crate::participant::Participant;
 use crate::participant::archive_time;
@@ -38,6 +38,7 @@ pub(crate) struct Group {
     pub(crate) id: GroupId,
     pub(crate) identity: Identity,
     pub(crate) rows: GroupRows,
+    log: LogPartition,
     /// The first token of its tablet. That of the machine is lower until a split is applied.
     pub(crate) first: Token,
     /// `None` until a new member has its first snapshot.
@@ -83,10 +84,12 @@ impl Group {
             why: error.to_string(),
         })?;
         let (machine, records) = machine.unzip();
+        let rows = GroupRows::new(cx.replica.shard(), id);
         let group = Self {
             id,
             identity,
-            rows: GroupRows::new(cx.replica.shard(), id),
+            rows,
+            log: rows.log_partition(),
             first: machine.map_or(identity.last, |machine| machine.first),
             machine,
             records: records.unwrap_or_default(),
@@ -412,13 +415,14 @@ impl Group {
         }
         let at = cx.clock.write_time();
         for entry in &write.entries {
-            let mut rows = self.rows.entry(entry, at);
             // A member that restarts with a change of members must know that the one before it is committed.
             if matches!(entry.payload, Payload::Members(_)) {
                 self.stored.commit = state.commit.min(entry.index);
-                rows.add(self.rows.commit(self.stored.commit, cx.clock.write_time()));
+                let commit = self.rows.commit(self.stored.commit, cx.clock.write_time());
+                cx.frames.push(self.rows.entry(entry, at).and(commit));
+            } else {
+                cx.frames.push_entry(self.log.entry(entry, at));
             }
-            cx.frames.push(rows);
             self.last_stored = entry.index;
         }
         // Entries count toward a majority only after the sync, or a power loss could take back a

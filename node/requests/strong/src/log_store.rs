@@ -6,8 +6,12 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
-use cql_mutation::{Partitions, ReadCommand};
-use cql_types::{Partitioner, Seconds, ShardId, TableId, Token, Uuid, WriteTime};
+use cql_mutation::{
+    ClusteringKey, Liveness, Mutation, PartitionUpdate, Partitions, ReadCommand, RowBuilder,
+};
+use cql_types::{
+    PartitionKey, Partitioner, Seconds, ShardId, TableId, Token, Uuid, WriteTime, encode_clustering,
+};
 use node_cluster::SystemTableCache;
 use node_raft::{GroupId, GroupState, HardState, LogEntry, MemberId, Members, Payload, Snapshot};
 use node_replica::{FetchError, LogPosition, ReadPage, Replica, SystemTablePager};
@@ -100,6 +104,37 @@ fn at_index(index: u64) -> log::Clustering {
     }
 }
 
+/// The partition that has the log of a group.
+pub(crate) struct LogPartition(PartitionKey);
+
+impl LogPartition {
+    /// What [`GroupRows::entry`] writes. Every replica does this for each entry, and the typed writer would serialize the key
+    /// again and grow the row several times.
+    pub(crate) fn entry(&self, entry: &LogEntry, at: WriteTime) -> Mutation {
+        let table = log::TABLE.schema();
+        let (index, mut clustering) = (entry.index.to_be_bytes(), Vec::with_capacity(16));
+        let encoded = encode_clustering(
+            table.clustering_types(),
+            &[index.as_slice()],
+            &mut clustering,
+        );
+        let (Ok(()), Some(data), Some(term)) =
+            (encoded, table.column("data"), table.column("term"))
+        else {
+            unreachable!("an entry does not fit the table of Raft logs")
+        };
+        let (payload, term_bytes) = (entry.payload.encode(), entry.term.to_be_bytes());
+        let mut cells = [
+            (data.number, payload.as_slice()),
+            (term.number, term_bytes.as_slice()),
+        ];
+        cells.sort_unstable_by_key(|(number, _)| *number);
+        let row = RowBuilder::row_of_values(Liveness::non_expiring(at), true, &cells);
+        let update = PartitionUpdate::of_row(ClusteringKey::new(&clustering), row);
+        Mutation::new(table, self.0.clone(), update)
+    }
+}
+
 impl GroupRows {
     pub(crate) fn new(shard: ShardId, group: GroupId) -> Self {
         let Ok(shard) = i16::try_from(shard.0) else {
@@ -160,6 +195,13 @@ impl GroupRows {
             term: entry.term.cast_signed(),
         };
         log::upsert(key!(log, self), &row, at)
+    }
+
+    pub(crate) fn log_partition(self) -> LogPartition {
+        match log::TABLE.key(key!(log, self)) {
+            Ok(key) => LogPartition(key),
+            Err(error) => unreachable!("the ID of a Raft group does not fit its table: {error}"),
+        }
     }
 
     /// Deletes the entries from an index on.
@@ -460,6 +502,21 @@ mod tests {
             )
         });
         assert_eq!(disk.load(1).unwrap().state.hard_state.vote, None);
+    }
+
+    #[test]
+    fn a_log_partition_writes_the_rows_of_the_typed_writer() {
+        let (rows, at) = (GroupRows::new(ShardId(3), GROUP), WriteTime(1 << 50));
+        let long = Payload::Command(Bytes::from(vec![7; 70_000]));
+        for payload in [Payload::Empty, entry(1, 1).payload, long] {
+            let entry = LogEntry {
+                index: 1 << 40,
+                term: 300,
+                payload,
+            };
+            let typed = rows.entry(&entry, at).into_mutations().unwrap();
+            assert_eq!(typed, [rows.log_partition().entry(&entry, at)]);
+        }
     }
 
     #[test]
