@@ -1,8 +1,8 @@
 //! The values that a client bound to a statement's markers, and those that the node adds.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use cql_types::{Bound, Seconds, WriteTime};
 
 use crate::error::PlanError;
@@ -112,15 +112,15 @@ pub(crate) fn constant<T: PartialEq>(
 
 /// The values of a request that has ended its turn.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct OwnedValues(Vec<Bound<Bytes>>);
+pub(crate) struct OwnedValues {
+    bytes: Box<[u8]>,
+    /// Where each value lies in `bytes`.
+    ranges: Box<[Bound<Range<usize>>]>,
+}
 
 impl OwnedValues {
     pub(crate) fn byte_count(&self) -> usize {
-        let lengths = self.0.iter().map(|value| match value {
-            Bound::Value(bytes) => bytes.len(),
-            Bound::Null | Bound::Unset => 0,
-        });
-        lengths.sum()
+        self.bytes.len()
     }
 
     pub(crate) fn of<V: BindValues + ?Sized>(values: &V) -> Arc<Self> {
@@ -128,17 +128,32 @@ impl OwnedValues {
     }
 
     pub(crate) fn copy<V: BindValues + ?Sized>(values: &V) -> Self {
-        let kept = (0..values.len()).map(|index| values.get(index).map(Bytes::copy_from_slice));
-        Self(kept.collect())
+        let lengths = (0..values.len()).map(|index| match values.get(index) {
+            Bound::Value(value) => value.len(),
+            Bound::Null | Bound::Unset => 0,
+        });
+        let mut bytes: Vec<u8> = Vec::with_capacity(lengths.sum());
+        let ranges = (0..values.len()).map(|index| {
+            values.get(index).map(|value| {
+                bytes.extend_from_slice(value);
+                bytes.len() - value.len()..bytes.len()
+            })
+        });
+        let ranges = ranges.collect();
+        Self {
+            ranges,
+            bytes: bytes.into_boxed_slice(),
+        }
     }
 }
 
 impl BindValues for OwnedValues {
     fn len(&self) -> usize {
-        self.0.len()
+        self.ranges.len()
     }
 
     fn get(&self, index: usize) -> Bound<&[u8]> {
-        self.0.get(index).map_or(Bound::Unset, Bound::view)
+        let range = self.ranges.get(index).cloned().unwrap_or(Bound::Unset);
+        range.map(|range| self.bytes.get(range).unwrap_or_default())
     }
 }

@@ -197,9 +197,10 @@ impl<'p> Binder<'p> {
         }
         if !write.has_references && plan.lists.is_none() {
             let update = plan.update(values, ctx, &PriorCells::of_transaction(None))?;
-            let mut mutations = keys
-                .into_iter()
-                .map(|key| Mutation::new(table, key, update.clone()));
+            let updates = std::iter::repeat_n(update, keys.len());
+            let mut mutations = updates
+                .zip(keys)
+                .map(|(update, key)| Mutation::new(table, key, update));
             return mutations.try_for_each(|mutation| self.independent.add(mutation));
         }
         for Operation { action, .. } in plan.all_operations() {
