@@ -156,6 +156,7 @@ impl Caller {
                         || (was_allowed(Permission::Select, plan.table())
                             && plan.tested_masks().next().is_none()))
             }
+            StatementKind::Transaction(_) => self.user.is_none() && self.is_data_connection.get(),
             _ => false,
         };
         if is_cached {

@@ -377,7 +377,7 @@ impl StrongClient {
     pub async fn transact_on_leader(
         &self,
         table: &Arc<Table>,
-        update: ConditionalUpdate,
+        update: Arc<ConditionalUpdate>,
         context: RequestContext,
     ) -> Option<Result<Evaluation, WriteError>> {
         if context.deadline.remaining() < COMMIT_TIME_MIN {
@@ -385,7 +385,7 @@ impl StrongClient {
         }
         let target = (table, self.state().last_truncation([table.id]));
         let token = table.token(&update.key);
-        let operation = Arc::new(Operation::Conditional(Arc::new(update)));
+        let operation = Arc::new(Operation::Conditional(update));
         let response = self.submit_until(target, token, &operation, context).await;
         let counters = self.handle().counters();
         // As with locks, it counts as a write only if it may have written.

@@ -62,7 +62,8 @@ impl Coordinator {
         options: TransactionOptions,
     ) -> LocalBoxFuture<'static, Option<Result<Evaluation, CasError>>> {
         let context = self.transaction_context(state, options);
-        let client = Rc::clone(&self.strong.client);
+        self.local.tracer().note_table(table.id);
+        let (client, update) = (Rc::clone(&self.strong.client), Arc::new(update));
         Box::pin(async move {
             let result = client.transact_on_leader(&table, update, context).await?;
             Some(result.map_err(CasError::of_single_call))

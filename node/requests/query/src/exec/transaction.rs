@@ -13,6 +13,8 @@ use cql_plan::{BoundTransaction, PlanError, RowSink, TransactionKeys, Transactio
 use cql_protocol::{Described, ErrorBody, Head, RateLimitedOperation, RowsMetadata, WriteType};
 use cql_schema::Table;
 use cql_types::PartitionKey;
+use futures_util::FutureExt as _;
+use futures_util::future::LocalBoxFuture;
 use node_auth::GuardrailCheck;
 use node_coordinator::{
     CasError, Coordinator, Evaluation, LockSet, ShardView, TRANSACTION_PARTITIONS_MAX,
@@ -32,6 +34,9 @@ use crate::statement::Transaction;
 
 const _: () = assert!(TransactionPlan::PARTITIONS_MAX == TRANSACTION_PARTITIONS_MAX);
 const _: () = assert!(TransactionPlan::BYTES_MAX == TRANSACTION_WRITE_BYTES_MAX);
+
+/// The usual response without rows, or with only `[applied]`, fits into so many bytes.
+const DECISION_BYTES: usize = 128;
 
 /// A transaction with its values.
 pub(super) struct TransactionRequest {
@@ -196,16 +201,7 @@ impl TransactionRequest {
             waited: reply.options.waited(),
             awaits_apply: false,
         };
-        let writes = keys.writes.into_iter().map(|(table, key)| {
-            let token = table.token(&key);
-            (table, token)
-        });
-        let locks = LockSet {
-            reads: keys.reads,
-            writes: writes.collect(),
-            queue_max: None,
-        };
-        let evaluator = Rc::new(Evaluator {
+        let evaluator = Box::new(Evaluator {
             statement,
             bound,
             described,
@@ -213,25 +209,60 @@ impl TransactionRequest {
             clients,
             tombstone_warn: limits.tombstone_warn,
         });
-        let on_leader = for_leader.map(|(table, update)| {
-            let deciding = coordinator.transact_on_leader(&state, table, update, options);
-            (deciding, Rc::clone(&evaluator))
-        });
-        let evaluate = move |found: Vec<ReadResult>| evaluator.evaluate(&found);
-        let running = coordinator.transact(&state, locks, options, move || bytes, evaluate);
-        Ok(Outcome::later(responder, async move {
-            let failed = |error: CasError| failure::transaction(&error, level, is_read_only);
-            let evaluated = if let Some((deciding, evaluator)) = on_leader
-                && let Some(result) = deciding.await
-            {
-                evaluator.of_leader(&result.map_err(failed)?)
-            } else {
-                running.await.map_err(failed)?
-            };
+        let respond = move |result: Result<Evaluated, CasError>| -> Result<Response, ErrorBody> {
+            let evaluated =
+                result.map_err(|error| failure::transaction(&error, level, is_read_only))?;
             recorder.read(evaluated.rows, &evaluated.stats);
             Ok(Response::new(evaluated.response?, SyncWait::NONE))
+        };
+        let Some((table, update)) = for_leader else {
+            let running = run_with_locks(&coordinator, &state, keys, options, bytes, evaluator);
+            return Ok(Outcome::later(responder, running.map(respond)));
+        };
+        let began = coordinator.clock().monotonic();
+        let deciding = coordinator.transact_on_leader(&state, table, update, options);
+        Ok(Outcome::later(responder, async move {
+            if let Some(result) = deciding.await {
+                return respond(result.map(|evaluation| evaluator.of_leader(&evaluation)));
+            }
+            // Both ways share one timeout.
+            let options = TransactionOptions {
+                waited: options.waited + coordinator.clock().monotonic().saturating_sub(began),
+                ..options
+            };
+            let running = run_with_locks(
+                &coordinator,
+                &coordinator.state(),
+                keys,
+                options,
+                bytes,
+                evaluator,
+            );
+            respond(running.await)
         }))
     }
+}
+
+/// `bytes` is about what the request holds.
+fn run_with_locks(
+    coordinator: &Coordinator,
+    state: &ShardView,
+    keys: TransactionKeys,
+    options: TransactionOptions,
+    bytes: usize,
+    evaluator: Box<Evaluator>,
+) -> LocalBoxFuture<'static, Result<Evaluated, CasError>> {
+    let writes = keys.writes.into_iter().map(|(table, key)| {
+        let token = table.token(&key);
+        (table, token)
+    });
+    let locks = LockSet {
+        reads: keys.reads,
+        writes: writes.collect(),
+        queue_max: None,
+    };
+    let evaluate = move |found: Vec<ReadResult>| evaluator.evaluate(&found);
+    coordinator.transact(state, locks, options, move || bytes, evaluate)
 }
 
 /// Makes the response and the mutations of each attempt.
@@ -355,7 +386,7 @@ impl Evaluator {
             payload: payload.as_slice(),
             ..responder.head(warnings)
         };
-        let mut out = BytesMut::new();
+        let mut out = BytesMut::with_capacity(DECISION_BYTES);
         if !self.statement.plan.has_result() {
             responder.encoder.void(&mut out, head);
             return Ok(out);
