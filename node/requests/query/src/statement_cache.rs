@@ -17,11 +17,14 @@ use crate::statement_id::{IdOwners, StatementId, fingerprint, statement_id};
 /// The most earlier statements that a connection or a batch remembers.
 const EARLIER_MAX: usize = 32;
 
+/// One of so many lookups goes to the cache anyway. The number is prime, so that statements that take turns all get there.
+const SAMPLED_EVERY: u8 = 61;
+
 /// The prepared statements that a connection or a batch has executed lately. A lookup in the cache costs as much as a tenth of a
 /// small request, and writes to memory that all shards share.
 ///
-/// Only an insertion makes the cache evict or replace a statement, and the earlier ones are looked up again after each. So the
-/// cache still sees which statements are in use.
+/// Only an insertion makes the cache evict or replace a statement, so the earlier ones are looked up again after each. By then
+/// the cache may have chosen what to evict, so it also sees a sample of the lookups between insertions.
 #[derive(Debug, Default)]
 pub(crate) struct RecentStatements {
     last: Option<(StatementId, Arc<Statement>)>,
@@ -29,6 +32,8 @@ pub(crate) struct RecentStatements {
     earlier: Vec<(StatementId, Weak<Statement>)>,
     /// The insertions into the cache before any of these was looked up.
     insertions: u64,
+    /// The lookups since the last sampled one.
+    unsampled: u8,
 }
 
 impl RecentStatements {
@@ -62,9 +67,10 @@ impl RecentStatements {
         if std::mem::replace(&mut self.insertions, insertions) != insertions {
             self.earlier.clear();
         }
+        self.unsampled = (self.unsampled + 1) % SAMPLED_EVERY;
         let earlier = self.earlier.iter().find(|earlier| earlier.0 == id);
         let statement = match earlier.and_then(|earlier| earlier.1.upgrade()) {
-            Some(statement) if statement.is_current(state) => statement,
+            Some(statement) if self.unsampled != 0 && statement.is_current(state) => statement,
             _ => cache.current(state, &id)?,
         };
         self.last = Some((id, statement));
@@ -280,6 +286,27 @@ mod tests {
             let error = recent.current(&cache, &state, &id).unwrap_err();
             assert_eq!(error, ErrorBody::unprepared(&id));
         }
+    }
+
+    #[test]
+    fn recent_statements_in_use_are_not_the_first_to_be_evicted() {
+        let (state, roomy) = (empty_cluster(), StatementCache::new(1 << 20));
+        let ids = [0, 1, 2].map(|number| prepared(&roomy, &state, number));
+        let cache = StatementCache::new(roomy.usage().0 - 1);
+        let [hot, cold] = [0, 1].map(|number| prepared(&cache, &state, number));
+        cache.statements.run_pending_tasks();
+
+        let mut recent = RecentStatements::default();
+        recent.current(&cache, &state, &hot).unwrap();
+        cache.get(&cold).unwrap();
+        for _ in 0..SAMPLED_EVERY {
+            recent.release();
+            recent.current(&cache, &state, &hot).unwrap();
+        }
+
+        prepared(&cache, &state, 2);
+        cache.statements.run_pending_tasks();
+        assert_eq!(ids.map(|id| cache.get(&id).is_some()), [true, false, true]);
     }
 
     #[test]
