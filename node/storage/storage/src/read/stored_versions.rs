@@ -61,11 +61,20 @@ impl StoredVersions {
 
 #[cfg(test)]
 mod tests {
-    use cql_mutation::{CellRef, RowBuf, RowBuilder};
+    use std::sync::Arc;
+
+    use backend::{Factory as _, KeepAll, OpenOptions};
+    use backend_memory::{MemoryDisk, MemoryFactory};
+    use cql_mutation::{CellRef, ClusteringKey, PART_BYTES, PartitionUpdate, RowBuf, RowBuilder};
     use cql_schema::ColumnNumber;
-    use cql_types::WriteTime;
+    use cql_types::{PartitionKey, Space, Token, WriteTime};
 
     use super::*;
+    use crate::commitlog::LogPosition;
+    use crate::layout::key::PartitionPrefix;
+    use crate::layout::long_keys::Reader;
+    use crate::memtable::{Memtable, Origin};
+    use crate::read::read_raw_rows;
 
     const MAP: ColumnNumber = ColumnNumber(1);
 
@@ -95,6 +104,55 @@ mod tests {
             let held = stored.copies.iter().map(|one| one.row().as_bytes().len());
             assert_eq!(held.sum::<usize>(), stored.bytes);
             assert!(stored.bytes <= BYTES_MAX);
+        }
+    }
+
+    #[test]
+    fn a_raw_read_merges_the_copy_of_the_current_row_with_the_memtables() {
+        const ROW: &[u8] = b"row";
+        let (space, token) = (Space(1_025), Token(1));
+        let key = PartitionKey::from_slice(b"k").unwrap();
+        let element = |path: u16, time: i64, value: &[u8]| {
+            let (mut row, cell) = (RowBuilder::new(), CellRef::live(WriteTime(time), value));
+            row.element(MAP, &path.to_be_bytes(), cell);
+            row.finish()
+        };
+        let mut memtable = Memtable::new(Arc::default(), PART_BYTES, Origin::Replay);
+        let update = PartitionUpdate::of_row(ClusteringKey::new(ROW), element(700, 2, b"new"));
+        memtable.apply(space, token, key.clone(), update, LogPosition(1));
+        let (mut stored, mut wanted) = (StoredVersions::default(), ColumnSet::new());
+        for path in [700_u16, 1_999, 5_000] {
+            wanted.insert_element(MAP, &path.to_be_bytes());
+        }
+        let (factory, options) = (
+            MemoryFactory::new(MemoryDisk::new()),
+            OpenOptions::new("/e"),
+        );
+        let engine = factory.open(&options, Arc::new(KeepAll)).unwrap();
+        let entry = PartitionPrefix::new(space, token, &key).row(ROW);
+        for (last, memtables, first) in [
+            (1_u8, vec![], element(700, 1, &[0; 64])),
+            (2, vec![&memtable], element(700, 2, b"new")),
+        ] {
+            let (mut ingest, row) = (engine.ingest().unwrap(), map_that_ends_with(last));
+            ingest.put(&entry, row.as_bytes()).unwrap();
+            ingest.finish().unwrap();
+            let expected = first.merged(&element(1_999, 1, &[last; 64]));
+            let reader = Reader::new(&*engine);
+            for _ in 0..3 * MISSES_PER_COPY {
+                let found = read_raw_rows(
+                    (space, token, &key),
+                    std::iter::once(ROW),
+                    1,
+                    false,
+                    &|| Some(wanted.clone()),
+                    &mut stored,
+                    (memtables.as_slice(), &reader),
+                );
+                let found = found.unwrap().unwrap();
+                assert_eq!(found.rows[0].1.as_ref(), expected.as_ref());
+            }
+            assert_eq!(stored.copies.len(), usize::from(last));
         }
     }
 
