@@ -149,6 +149,8 @@ def _engines(figures: Figures) -> Iterator[Goal]:
         yield Goal(f"{name}, {workload}: CPU of sstable over that of lsm", times, most)
     for column, most in ("serial share", 2), ("file reads per flushed row", 0), ("rewritten", 0):
         yield Goal(f"engines, sstable: {column}", figures.cell("engines", column, "sstable"), most)
+    for table, most in ("attached index", 2), ("global index", 2), ("view", 2), ("vector index", 10):
+        yield Goal(f"engines, {table}: serial share", figures.cell("engines", "serial share", table), most)
     yield Goal("model: write amplification at 64 GB", figures.write_amplification(64, 4), 7)
     yield Goal("model: write amplification at 10 TB", figures.write_amplification(10_240, 32), 10)
     yield Goal("model: CPU ms to open the files", figures.many_files["startup"]["cpu_ms"], 100)

@@ -43,6 +43,12 @@ ENGINE_TABLES = {
     "JSON": "JSON orders",
     "JSON with Zstandard": "JSON orders with Zstandard",
 }
+INDEXED_TABLES = {
+    "attached index": "An attached index",
+    "global index": "A global index",
+    "view": "A materialized view",
+    "vector index": "A vector index of 384 dimensions",
+}
 JOBS = {
     "streaming": "Streaming to a fourth node",
     "full repair": "A full repair",
@@ -98,6 +104,7 @@ def render(figures: Figures, identity: Identity) -> str:
         startup=_startup(figures),
         engine_cpu=_beside_lsm(_engine_cpu(figures)),
         engine_files=_engine_files(figures),
+        indexed_writes=_indexed_writes(figures),
         model=_model(figures),
         sustained_gib=f"{plan.SUSTAINED_MIB / 1024:g}",
         sustained_memory=plan.SUSTAINED_MEMORY,
@@ -233,6 +240,21 @@ def _engine_files(figures: Figures) -> str:
         rows[title] = figures.engines("engines", column)
     cells = ([title, *(f"{value:,g}" for value in pair)] for title, pair in rows.items())
     return markdown.table(["Measurement", "`sstable`", "`lsm`"], cells)
+
+
+def _indexed_writes(figures: Figures) -> str:
+    columns = {
+        "CPU µs/write": "CPU for a write, µs",
+        "serial share": "Serial share, %",
+        "file reads per flushed row": "File reads for a flushed row",
+    }
+    return markdown.table(
+        ["The table has", *columns.values()],
+        (
+            [title, *(f"{figures.cell('engines', column, table):g}" for column in columns)]
+            for table, title in INDEXED_TABLES.items()
+        ),
+    )
 
 
 def _model(figures: Figures) -> str:

@@ -61,6 +61,12 @@ PROGRAMS = {
 | ------- | ------------ | -------------------------- |
 | sstable | 0.5 %        | 0.000                      |
 | lsm     | 30.0 %       | 1.000                      |
+| table with     | CPU µs/write | serial share | file reads per flushed row |
+| -------------- | ------------ | ------------ | -------------------------- |
+| attached index | 20.0         | 1.0 %        | 0.040                      |
+| global index   | 80.0         | 1.0 %        | 0.010                      |
+| view           | 90.0         | 1.0 %        | 0.020                      |
+| vector index   | 100.0        | 30.5 %       | 0.300                      |
 | workload             | engine  | CPU µs/request | relative to the last |
 | -------------------- | ------- | -------------- | -------------------- |
 | sustained overwrites | sstable | 10.00          | 0.25                 |

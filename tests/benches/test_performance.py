@@ -60,6 +60,7 @@ NAMES = [each.name for each in MEASUREMENTS]
         '- Cassandra takes less CPU for "Add to a set" with 10,000 elements.',
         "| Client p99 during the worst change | 6.00 ms |",
         "| Requests that failed during the changes | 0 |",
+        "| A vector index of 384 dimensions | 100 | 30.5 | 0.3 |",
         "| Streaming to a fourth node | 5.00 | 4.00 | 40.0 |",
         "| 200 % | Messina | 200 | 100 | 0 | 100 | 0 | 10.0 | 10.0 |",
         "| 200 % | Cassandra | 200 | 0 | 0 | 200 | 0 | - | - |",
@@ -111,6 +112,7 @@ def test_only_missed_goals_are_reported() -> None:
         "JSON with Zstandard: disk space over Cassandra's is 1.50, and should be at most 1",
         "startup: ms to the first read is 30.0, and should be at most 20",
         "engines-uncached, one with Zstandard: CPU of sstable over that of lsm is 2.00, and should be at most 1.1",
+        "engines, vector index: serial share is 30.5, and should be at most 10",
         "jobs, view build: serial share is 6.00, and should be at most 5",
         "the README quotes `rows-write` on one node, which was not steady; delete one-node.json to measure it again",
     ]

@@ -4,6 +4,7 @@
 
 mod cpu;
 mod drop_table;
+mod indexed;
 mod many_tables;
 mod serial;
 mod server;
@@ -20,8 +21,9 @@ use self::server::Setup;
 /// Each part prints a table.
 type Part = fn(&Setup) -> BenchResult;
 
-const PARTS: [(&str, Part); 6] = [
+const PARTS: [(&str, Part); 7] = [
     ("serial", serial::run),
+    ("indexed", indexed::run),
     ("cpu", cpu::run),
     ("uncached", cpu::run_uncached),
     ("space", space::run),
@@ -37,7 +39,7 @@ fn main() -> BenchResult {
             option::<String>("engines", "The engines, separated by commas")
                 .default_value("sstable,lsm"),
             option::<String>("parts", "The parts to run, separated by commas")
-                .default_value("serial,cpu,uncached,space,drop,tables"),
+                .default_value("serial,indexed,cpu,uncached,space,drop,tables"),
             option::<u64>("rows", "Rows of 210 bytes; the other sizes follow")
                 .default_value("2000000"),
             option::<SocketAddr>(

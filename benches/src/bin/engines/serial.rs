@@ -10,7 +10,7 @@ use crate::server::{Server, Setup};
 use crate::workloads::Workload;
 
 /// A group with fewer threads than this counts as serial.
-const SHARDS: u16 = 4;
+pub(crate) const SHARDS: u16 = 4;
 
 pub(crate) fn run(setup: &Setup) -> BenchResult {
     let (keys, shards) = (setup.rows / 2, SHARDS.to_string());
@@ -31,16 +31,22 @@ pub(crate) fn run(setup: &Setup) -> BenchResult {
             groups.map(|group| group.cpu_seconds).sum()
         };
         let share = cpu(|group| group.threads < SHARDS) / cpu(|_| true);
-        let flushing = ["flush", "merger"].map(|name| groups.get(name));
-        let reads: u64 = flushing
-            .into_iter()
-            .flatten()
-            .map(|group| group.reads)
-            .sum();
-        let reads = reads as f64 / server.node.metric("messina_flush_rows_total")?;
+        let reads = flush_reads(&server)?;
         let share = format!("{:.1} %", share * 100.0);
         table.row([engine.clone(), share, format!("{reads:.3}")]);
     }
     table.print();
     Ok(())
+}
+
+/// The system calls by which flushes have read files, for each flushed row.
+pub(crate) fn flush_reads(server: &Server) -> BenchResult<f64> {
+    let groups = thread_groups(server.node.usage())?;
+    let flushing = ["flush", "merger"].map(|name| groups.get(name));
+    let reads: u64 = flushing
+        .into_iter()
+        .flatten()
+        .map(|group| group.reads)
+        .sum();
+    Ok(reads as f64 / server.node.metric("messina_flush_rows_total")?)
 }
