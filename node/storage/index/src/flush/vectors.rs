@@ -27,7 +27,7 @@ const CHANGE_BYTES: usize = 128;
 const POSTINGS_PER_TASK: usize = 128;
 
 /// Keys with their values, or without to delete them.
-pub(super) type Entries = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+pub(super) type Entries = Vec<(Vec<u8>, Option<Vec<u8>>)>;
 
 /// A new posting, and the value of its cell.
 type Put = (Member, Box<[u8]>);
@@ -59,7 +59,8 @@ impl VectorChanges {
         bytes
     }
 
-    /// All that changes in the index. Both readers have the engine as it was before the merge; `lists` fails for lost entries.
+    /// All that changes in the index, in key order. Both readers have the engine as it was before the merge; `lists` fails
+    /// for lost entries.
     pub(super) fn apply(
         self,
         id: IndexId,
@@ -99,7 +100,7 @@ impl VectorChanges {
         let mut entries = Entries::new();
         for (key, stored) in keys.iter().zip(stored) {
             if let Some(posting) = stored {
-                entries.insert(key.clone(), None);
+                entries.push((key.clone(), None));
                 if let Some((member, list)) = posting {
                     growth.remove(list, member);
                 }
@@ -107,43 +108,49 @@ impl VectorChanges {
         }
         context.count_skipped_vectors(growth.insert(&added)?);
         let (after, changes, last_id) = growth.finish()?;
+        // The keys of members come in order. Kept together, they are one run that the sort need only merge.
+        let mut listed = Entries::new();
         for (list, members) in changes {
             for (member, code) in members {
-                let keys = [member.posting_key(id), member.member_key(id, list)];
-                match code {
-                    Some(code) => {
-                        let values = [member.posting_value(list), member.member_value(list, &code)];
-                        entries.extend(keys.into_iter().zip(values.map(Some)));
-                    }
-                    None => {
-                        for key in keys {
-                            entries.entry(key).or_default();
-                        }
-                    }
-                }
+                let posting = code.is_some().then(|| member.posting_value(list));
+                entries.push((member.posting_key(id), posting));
+                let value = code.map(|code| member.member_value(list, &code));
+                listed.push((member.member_key(id, list), value));
             }
         }
+        entries.append(&mut listed);
         let before = header.as_ref().map(|header| &header.directory);
         for list in before
             .iter()
             .flat_map(|before| before.lists())
             .filter(|list| after.get(list.id).is_none())
         {
-            entries.insert(centroid_key(id, list.id), None);
+            entries.push((centroid_key(id, list.id), None));
         }
         for list in after
             .lists()
             .iter()
             .filter(|list| before.is_none_or(|before| before.get(list.id).is_none()))
         {
-            entries.insert(
-                centroid_key(id, list.id),
-                Some(encode_centroid(&list.centroid)),
-            );
+            let centroid = encode_centroid(&list.centroid);
+            entries.push((centroid_key(id, list.id), Some(centroid)));
         }
-        entries.insert(header_key(id), Some(encode_header(last_id, after.lists())));
-        Ok(entries)
+        entries.push((header_key(id), Some(encode_header(last_id, after.lists()))));
+        Ok(in_key_order(entries))
     }
+}
+
+/// Leaves one entry for each key: its last put, or else a delete.
+fn in_key_order(mut entries: Entries) -> Entries {
+    entries.sort_by(|a, b| a.0.cmp(&b.0));
+    entries.dedup_by(|(key, value), (kept_key, kept)| {
+        let is_repeated = key == kept_key;
+        if is_repeated && value.is_some() {
+            *kept = value.take();
+        }
+        is_repeated
+    });
+    entries
 }
 
 /// The lists before a merge, and the vectors before and in it.
@@ -211,5 +218,20 @@ impl Store for StoredVectors {
         };
         let vector = value.and_then(|value| self.definition.2.decode(value).ok());
         Ok(vector.map(|vector| rotate(&vector)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_put_of_a_key_wins_over_its_other_entries() {
+        let entry = |(key, value): (u8, Option<u8>)| (vec![key], value.map(|value| vec![value]));
+        let of_first = [None, Some(7), Some(8), None].map(|value| (1, value));
+        let others = [(3, Some(9)), (2, None), (2, None)];
+        let entries = others.into_iter().chain(of_first).map(entry).collect();
+        let expected = [(1, Some(8)), (2, None), (3, Some(9))].map(entry);
+        assert_eq!(in_key_order(entries), expected);
     }
 }
