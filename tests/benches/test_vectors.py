@@ -31,6 +31,14 @@ def test_a_filter_is_searched_more_widely_only_while_it_lacks_recall():
     assert [each.condition for each in searches.unfinished()] == ["", "short"]
 
 
+def test_a_filter_is_searched_more_narrowly_only_while_it_has_enough_recall():
+    truths = [Truth(condition, 1, []) for condition in ("", "enough", "short")]
+    points = [Point("default", 1, 1, 1, 1, each.condition) for each in truths]
+    points += [Point("narrower", 1, 1 if each.condition == "enough" else 0.9, 1, 1, each.condition) for each in truths]
+    searches = Searches(None, SimpleNamespace(truths=truths), Results(None, points))
+    assert [each.condition for each in searches.with_recall_to_spare()] == ["", "enough"]
+
+
 def test_the_library_gets_the_rows_that_pass_a_filter():
     passing = [library.passes(each, [1, 2, 3]) for each in ("", "category = 2", "category <= 2")]
     assert passing == [[True, True, True], [False, True, False], [True, True, False]]

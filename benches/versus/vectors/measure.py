@@ -20,7 +20,7 @@ LIMIT = 10
 EQUAL_RECALL = 0.97
 # Cassandra has no option for recall, but finds more of the ten nearest among more rows.
 LARGER_LIMITS = (15, 20, 30, 40, 60, 100)
-OTHER_WIDTHS = (0.25, 0.5, 2)
+OTHER_WIDTHS = (0.5, 0.25, 2)
 
 
 @dataclass(frozen=True)
@@ -79,13 +79,18 @@ class Searches:
             self.create_index(f"WITH OPTIONS = {{'search_width': '{width}'}}")
             self.bench.nodes.wait_for_indexes(*INDEXES)
             self.bench.compact()
-            for truth in self.unfinished() if width > 1 else self.data.truths[:1]:
+            for truth in self.unfinished() if width > 1 else self.with_recall_to_spare():
                 self.record(f"search_width {width}", truth, LIMIT)
 
     def unfinished(self) -> list[Truth]:
         """The searches without a filter, whose whole curve is drawn, and those that still lack recall."""
         reached = self.results.at_equal_recall()
         return [truth for truth in self.data.truths if not truth.condition or truth.condition not in reached]
+
+    def with_recall_to_spare(self) -> list[Truth]:
+        """The searches without a filter, and those whose last setting had enough recall, so that a cheaper one may too."""
+        last = {point.condition: point.recall for point in self.results.points}
+        return [truth for truth in self.data.truths if not truth.condition or last[truth.condition] >= EQUAL_RECALL]
 
     def create_index(self, options: str = "") -> None:
         self.bench.nodes.query(0, f"CREATE INDEX ON {TABLE} (v) USING 'sai' {options}")
