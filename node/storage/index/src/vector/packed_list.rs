@@ -77,8 +77,15 @@ impl Positions {
         let mut start = 0;
         ranges.iter().map(move |range| {
             let rest = self.tokens.get(start..).unwrap_or_default();
-            let found = start + rest.partition_point(|token| *token < range.first)
-                ..start + rest.partition_point(|token| *token <= range.last);
+            // A bisection misses the processor's cache at most steps, so it is left out if the range has all tokens.
+            let has_all = rest.first().is_some_and(|first| range.first <= *first)
+                && rest.last().is_some_and(|last| *last <= range.last);
+            let found = if has_all {
+                start..self.tokens.len()
+            } else {
+                start + rest.partition_point(|token| *token < range.first)
+                    ..start + rest.partition_point(|token| *token <= range.last)
+            };
             start = found.end;
             found
         })
