@@ -6,7 +6,7 @@ use std::iter::Peekable;
 use std::ops::ControlFlow;
 
 use backend::Direction;
-use cql_mutation::{DirectRead, Order, RowRef, Slice};
+use cql_mutation::{DirectRead, Order, RowRef, SHORT_ROW_BYTES, Slice};
 use cql_types::length_usize;
 use smallvec::SmallVec;
 
@@ -141,18 +141,22 @@ impl<'a, I: Iterator<Item = Entry<'a>>> MemtableRows<'a, I> {
                 break;
             }
             self.at += 1;
-            let row = if has_several || place.is_eq() || newest.is_long() {
+            let stored = stored.filter(|_| place.is_eq()).map(|(_, row)| row);
+            let is_long = newest.is_long()
+                || stored.is_some_and(|row| row.as_bytes().len() > SHORT_ROW_BYTES);
+            let row = if has_several || is_long {
                 let later = self.batch.get(self.at..).unwrap_or_default();
                 let is_same = |(other, _): &&Entry<'_>| has_several && *other == key;
                 let same = later.iter().take_while(is_same).count();
                 self.at += same;
                 let older = later.iter().take(same).map(|(_, row)| *row);
-                let stored = stored.filter(|_| place.is_eq()).map(|(_, row)| row);
                 let unflushed = std::iter::once(newest).chain(older);
                 let merged = self
                     .merge
                     .merged_row(unflushed, stored, |all| read.merge_needed(key, all));
                 merged.unwrap_or_else(|| unreachable!("a row of a memtable has no version"))
+            } else if let Some(stored) = stored {
+                self.merge.merge(newest.as_ref(), std::iter::once(stored))
             } else {
                 newest.as_ref()
             };

@@ -59,7 +59,7 @@ impl VersionMerge {
     /// The merge of all versions, or the head of one that is large. It copies nothing if `newest`
     /// overwrites the others.
     #[inline]
-    fn merge<'m, 'v: 'm>(
+    pub(super) fn merge<'m, 'v: 'm>(
         &'m mut self,
         newest: RowRef<'v>,
         older: impl Iterator<Item = RowRef<'v>>,
