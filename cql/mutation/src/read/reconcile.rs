@@ -530,7 +530,11 @@ impl<'c> Reconciler<'c> {
 
     /// The answer.
     #[must_use]
-    pub fn finish(self) -> ReadResult {
+    pub fn finish(mut self) -> ReadResult {
+        // Only its length counts for the memory of reads.
+        if self.out.capacity() > 2 * self.out.len() + RESULT_BYTES {
+            self.out.shrink_to_fit();
+        }
         ReadResult {
             items: self.out.into(),
             rows: self.rows,

@@ -3,7 +3,7 @@
 //! Such a partition needs no state. It never ends a page, so the position to go on from is always that of a partition which
 //! [`Reconciler::begin_partition`] has seen.
 
-use cql_types::{Token, length_u32};
+use cql_types::{Token, length_u32, length_usize};
 
 use super::Reconciler;
 use crate::codec::put_bytes;
@@ -13,7 +13,22 @@ use crate::read::result::{ITEM_PARTITION, ITEM_ROW};
 use crate::read::wanted::write_wanted;
 use crate::row::RowRef;
 
+/// More than the items of a partition and of its row take beside the key and the row.
+const ITEM_BYTES: usize = 32;
+
+/// The answer grows at most by this factor at once, because the scan may find far fewer rows than it wants.
+const GROWTH_MAX: u64 = 128;
+
+/// The answer is not made larger than this in advance.
+const RESERVED_BYTES_MAX: u64 = 1 << 20;
+
 impl Reconciler<'_> {
+    /// The number of partitions that it has looked at.
+    #[must_use]
+    pub const fn partitions_read(&self) -> u64 {
+        self.stats.partitions
+    }
+
     /// Whether [`Reconciler::offer_partition`] may be called for the partitions behind the one that was closed last.
     #[must_use]
     pub fn takes_single_row_partitions(&self) -> bool {
@@ -36,6 +51,9 @@ impl Reconciler<'_> {
     pub fn offer_partition(&mut self, token: Token, key: &[u8], row: RowRef<'_>) -> bool {
         if row.is_head() || self.rows_left <= 1 {
             return false;
+        }
+        if self.out.capacity() - self.out.len() < ITEM_BYTES + key.len() + row.as_bytes().len() {
+            self.reserve_rest();
         }
         let mut out = std::mem::take(&mut self.out);
         let start = out.len();
@@ -65,5 +83,76 @@ impl Reconciler<'_> {
         }
         self.out = out;
         is_taken
+    }
+
+    /// Makes room for the rest of the page, judging by its rows so far. Growing by doubling would copy each row once more.
+    #[cold]
+    fn reserve_rest(&mut self) {
+        let (page, bytes) = (&self.command.page, self.out.len() as u64);
+        let Some(row_bytes) = bytes.checked_div(self.rows) else {
+            return;
+        };
+        // Each row is a visit, and so is its partition.
+        let rows = self
+            .rows_left
+            .min(page.rows.saturating_sub(self.rows))
+            .min(page.visits.saturating_sub(self.stats.visits()).div_ceil(2));
+        let rest = rows
+            .saturating_mul(row_bytes + row_bytes / 8)
+            .min(
+                page.bytes
+                    .saturating_sub(bytes)
+                    .saturating_add(2 * row_bytes),
+            )
+            .min(bytes * GROWTH_MAX)
+            .min(RESERVED_BYTES_MAX.saturating_sub(bytes));
+        self.out.reserve(length_usize(rest));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+    use std::ops::Bound::Unbounded;
+
+    use cql_schema::{ColumnNumber, Table};
+    use cql_types::{CqlType, Seconds, WriteTime};
+
+    use super::*;
+    use crate::read::{Partitions, ReadCommand};
+    use crate::row::{Liveness, RowBuilder};
+
+    #[test]
+    fn the_answer_of_a_scan_grows_once_and_keeps_little_unused_room() {
+        let table = Table::builder("ks", "t")
+            .partition_key("pk", CqlType::Int)
+            .regular("v", CqlType::Blob)
+            .build()
+            .unwrap();
+        let ring = Partitions::Range {
+            start: Unbounded,
+            end: Unbounded,
+        };
+        let mut command = ReadCommand::all_of(&table, ring, Seconds(0));
+        command.row_limit = Some(100);
+        let mut row = RowBuilder::new();
+        row.liveness(Liveness::non_expiring(WriteTime(1))).set(
+            ColumnNumber(0),
+            WriteTime(1),
+            &[7; 1_000],
+        );
+        let row = row.finish();
+        for rows in [3_i64, 99] {
+            let mut reconciler = Reconciler::new(&command, &table);
+            let mut capacities = BTreeSet::new();
+            for pk in 0..rows {
+                assert!(reconciler.offer_partition(Token(pk), &pk.to_be_bytes(), row.as_ref()));
+                capacities.insert(reconciler.out.capacity());
+            }
+            // The first row has a buffer of its own.
+            assert_eq!(capacities.len(), 2);
+            let items = Vec::from(reconciler.finish().items);
+            assert!(items.capacity() <= 2 * items.len());
+        }
     }
 }
