@@ -51,8 +51,8 @@ use crate::error::{StorageError, WriteError};
 use crate::memtable::{Memtable, Origin, large_row_bytes};
 use crate::metrics::stats::{LogCounters, ShardCounters};
 use crate::node::Node;
-use crate::read::OldStretches;
 use crate::read::row_cache::AdmissionSampler;
+use crate::read::{MemtableShares, OldStretches};
 use crate::scheduling::backpressure::{ADMISSION_TIMEOUT, Admission, MemtableBudget, ShardBacklog};
 use crate::scheduling::cpu_priority::Urgency;
 use crate::spaces::watermark::WatermarkPin;
@@ -159,6 +159,7 @@ impl ShardStore {
             reported_bytes: Cell::new(0),
             cache_sampler: AdmissionSampler::default(),
             slice_backoff: SliceBackoff::new(),
+            memtable_shares: MemtableShares::new(),
             old_stretches: Arc::new(OldStretches::new(&node.engine, &node.row_cache)),
             stored_versions: RefCell::default(),
             key_buffer: Cell::default(),

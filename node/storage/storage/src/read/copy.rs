@@ -9,6 +9,7 @@ use cql_mutation::{
 use cql_schema::Table;
 use cql_types::{PartitionKey, Space, Token, length_usize};
 
+use super::memtable_share::MemtableShare;
 use super::{Candidate, Candidates, CandidatesEnd, RowKeys, space_of, wanted_ranges};
 use crate::commitlog::LogPosition;
 use crate::error::StorageError;
@@ -26,10 +27,6 @@ const BYTES_MAX: usize = 1 << 20;
 const ROWS_EXPECTED: usize = 128;
 /// Partitions that one turn looks at; each costs a microsecond or two, mostly for allocations.
 const PARTITIONS_MAX: usize = 256;
-/// A scan for up to so many rows copies them all, which costs less than a second turn might.
-const SHORT_SCAN_ROWS: usize = 32;
-/// The first turn of a longer scan expects at most one in so many of its partitions to be in the memtables.
-const SCANNED_PER_COPY: usize = 4;
 /// Candidates of one partition that one turn looks up.
 const CANDIDATES_MAX: usize = 256;
 /// About what a copied partition takes beside its rows.
@@ -61,22 +58,18 @@ impl CopyBudget {
         }
     }
 
-    /// Less for a scan of one-row partitions that ends at its LIMIT. The engine mostly has nearly all of its rows, so copies
-    /// for the whole limit would reach far beyond its end. If they are too few, the second turn copies enough for the rest.
-    pub(crate) fn for_limited_scan(self, table: &Table, command: &ReadCommand, round: u32) -> Self {
-        let is_limited_scan = matches!(command.partitions, Partitions::Range { .. })
-            && command
-                .row_limit
-                .is_some_and(|limit| limit <= command.page.rows)
-            && table.clustering().is_empty()
-            && command.filter.is_empty();
-        if !is_limited_scan {
-            return self;
-        }
-        let wanted = length_usize(command.rows_left());
+    /// Less for a [limited scan](is_limited_scan). The engine mostly has nearly all of its rows, so copies for the whole
+    /// limit would reach far beyond its end. If they are too few, the second turn copies enough for the rest.
+    pub(crate) fn for_limited_scan(
+        self,
+        command: &ReadCommand,
+        round: u32,
+        share: &MemtableShare,
+    ) -> Self {
+        let wanted = command.rows_left();
         let partitions = match round {
-            0 if wanted > SHORT_SCAN_ROWS => wanted / SCANNED_PER_COPY,
-            1 => wanted.max(ROWS_MIN),
+            0 => share.copies_for(wanted),
+            1 => length_usize(wanted).max(ROWS_MIN),
             _ => self.partitions,
         };
         Self {
@@ -98,6 +91,16 @@ impl CopyBudget {
     fn is_used_up(self) -> bool {
         self.rows == 0 || self.bytes == 0 || self.partitions == 0
     }
+}
+
+/// Whether a command scans one-row partitions, and ends at its LIMIT.
+pub(crate) fn is_limited_scan(table: &Table, command: &ReadCommand) -> bool {
+    matches!(command.partitions, Partitions::Range { .. })
+        && command
+            .row_limit
+            .is_some_and(|limit| limit <= command.page.rows)
+        && table.clustering().is_empty()
+        && command.filter.is_empty()
 }
 
 /// Enough rows for DISTINCT or PER PARTITION LIMIT, unless many are dead. A turn for which they are too few ends within the
@@ -611,13 +614,16 @@ mod tests {
             let update = PartitionUpdate::of_row(ClusteringKey::default(), row);
             memtable.apply(space, table.token(&key), key, update, LogPosition::NONE);
         }
+        // One partition in a hundred is in the memtables.
+        let share = MemtableShare::new();
+        share.note(6, 984);
         for (limit, page_rows, round, expected) in [
-            (100, 5_000, 0, 25),
+            (100, 5_000, 0, 4),
             (75, 5_000, 1, 75),
             (50, 5_000, 2, 204),
-            (20, 5_000, 0, 21),
+            (20, 5_000, 0, 3),
             (100, 50, 0, 51),
-            (4_000, 5_000, 0, PARTITIONS_MAX),
+            (40_000, 50_000, 0, PARTITIONS_MAX),
         ] {
             let all = Partitions::Range {
                 start: Bound::Unbounded,
@@ -625,8 +631,10 @@ mod tests {
             };
             let mut command = ReadCommand::all_of(&table, all, Seconds(0));
             (command.row_limit, command.page.rows) = (Some(limit), page_rows);
-            let budget = CopyBudget::for_round(&command, round);
-            let budget = budget.for_limited_scan(&table, &command, round);
+            let mut budget = CopyBudget::for_round(&command, round);
+            if is_limited_scan(&table, &command) {
+                budget = budget.for_limited_scan(&command, round, &share);
+            }
             let owned_ranges = [SpaceRange::whole(space)];
             let copied = copy(&table, &command, &owned_ranges, &[&memtable], budget).unwrap();
             assert_eq!(copied.partitions.len(), expected, "LIMIT {limit}");

@@ -201,6 +201,16 @@ impl<'c> MergeScan<'c> {
         }
     }
 
+    /// The number of copied partitions that it has not reached.
+    pub(crate) fn copies_left(&self) -> usize {
+        self.copied.len()
+    }
+
+    /// The number of partitions that it has looked at.
+    pub(crate) fn partitions_read(&self) -> u64 {
+        self.reconciler.partitions_read()
+    }
+
     /// All that was looked at, dead or alive; for a reconciler that keeps it.
     pub(crate) fn finish_rows(mut self) -> ReplicaRows {
         if let Some(position) = &self.horizon {

@@ -15,8 +15,8 @@ use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::Reader;
 use crate::memtable::Memtable;
 use crate::read::{
-    self, CacheAccess, Candidates, Copied, CopyBudget, DirectSources, MergeScan, ReadOutput,
-    ScanPoll, Skipper,
+    self, CacheAccess, Candidates, Copied, CopyBudget, DirectSources, MemtableShare, MergeScan,
+    ReadOutput, ScanPoll, Skipper,
 };
 use crate::space::{SpaceRange, space_of};
 use crate::statistics::shared::Statistics;
@@ -32,12 +32,16 @@ pub(super) struct Round<'a> {
 }
 
 impl Round<'_> {
-    /// `may_cut_short` says that another round follows at little cost if the copies are too few.
-    fn copy(&self, memtables: &[&Memtable], may_cut_short: bool) -> Result<Copied, StorageError> {
+    /// `share` is for a limited scan in which another round follows at little cost if the copies are too few.
+    fn copy(
+        &self,
+        memtables: &[&Memtable],
+        share: Option<&MemtableShare>,
+    ) -> Result<Copied, StorageError> {
         let Self { table, command, .. } = *self;
         let mut budget = CopyBudget::for_round(command, self.number);
-        if may_cut_short && self.candidates.is_none() {
-            budget = budget.for_limited_scan(table, command, self.number);
+        if let Some(share) = share {
+            budget = budget.for_limited_scan(command, self.number, share);
         }
         match self.candidates {
             Some(candidates) => Ok(read::copy_candidates(
@@ -206,14 +210,18 @@ impl Shard {
         round: &Round<'_>,
     ) -> Result<(T, LogPosition), StorageError> {
         let skipper = Skipper::new(&self.old_stretches, round.table);
+        let is_limited_scan = T::JOINS_ROUNDS
+            && round.candidates.is_none()
+            && read::is_limited_scan(round.table, round.command);
+        let share = is_limited_scan.then(|| self.memtable_shares.of(round.table.id));
         let (mut copied, reader) = self
             .with_memtables(round.command.bypass_cache, |memtables, reader| {
-                Ok((round.copy(memtables, T::JOINS_ROUNDS)?, reader))
+                Ok((round.copy(memtables, share)?, reader))
             })?;
         for (at, rows) in std::mem::take(&mut copied.shadowed) {
             self.active.borrow_mut().drop_rows_if_shadowed(at, &rows);
         }
-        let depends_on = copied.depends_on;
+        let (depends_on, copies) = (copied.depends_on, copied.partitions.len());
         let reconciler = T::reconciler(round.command, round.table);
         let statistics = &self.node.catalogs.statistics;
         let mut scan = MergeScan::new(
@@ -230,6 +238,10 @@ impl Shard {
             } else {
                 yield_now().await;
             }
+        }
+        if let Some(share) = share {
+            let copies_read = copies - scan.copies_left();
+            share.note(copies_read as u64, scan.partitions_read());
         }
         Ok((T::of(scan), depends_on))
     }
@@ -248,7 +260,7 @@ impl Shard {
                 statistics,
             )
         };
-        let take = |memtables: &[&Memtable]| round.copy(memtables, false);
+        let take = |memtables: &[&Memtable]| round.copy(memtables, None);
         on_thread(self, round.command.bypass_cache, input, take, merge::<T>).await
     }
 }

@@ -31,7 +31,7 @@ use crate::metrics::table_activity::{Operation, ShardActivity};
 use crate::node::{Node, ReplayGroup};
 use crate::read::incomplete_rows::request_reader;
 use crate::read::row_cache::AdmissionSampler;
-use crate::read::{OldStretches, StoredVersions};
+use crate::read::{MemtableShares, OldStretches, StoredVersions};
 use crate::scheduling::backpressure::{Admission, MemtableBudget, ShardBacklog};
 use crate::scheduling::cpu_priority::Urgency;
 
@@ -63,6 +63,7 @@ pub(super) struct Shard {
     pub(super) reported_bytes: Cell<u64>,
     pub(super) cache_sampler: AdmissionSampler,
     pub(super) slice_backoff: SliceBackoff,
+    pub(super) memtable_shares: MemtableShares,
     pub(super) old_stretches: Arc<OldStretches>,
     pub(super) stored_versions: RefCell<StoredVersions>,
     /// Spares each direct read the allocation of its partition's prefix.
