@@ -10,6 +10,7 @@ use cql_protocol::{
     Response, ResultBody, Version,
 };
 use messina_tests::client::QueryResponse;
+use node_env::Deadline;
 use node_query::QueryLimits;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
@@ -211,6 +212,34 @@ fn pages_do_not_depend_on_the_first_permit() {
             }
         }
         drop((client, readers));
+        node.stop().await;
+    });
+}
+
+#[test]
+fn a_scan_of_single_rows_that_outgrows_its_permit_reads_each_once() {
+    run(5, async {
+        let mut machine = Machine::new(5);
+        let (node, mut client) = boot(&mut machine).await;
+        let table = "CREATE TABLE ks.v (pk int PRIMARY KEY, v int)";
+        client.query(table).await.unwrap();
+        let insert = |pk| format!("INSERT INTO ks.v (pk, v) VALUES ({pk}, 7)");
+        write(&mut client, (0..1_000).map(insert)).await;
+        let alone = client.query("SELECT * FROM ks.v").await.unwrap();
+
+        // Beside these, a read begins with a small permit.
+        let memory = node.shards[0].service.executor.coordinator().read_memory();
+        let mut pages = Vec::new();
+        for _ in 0..3 {
+            let deadline = Deadline::after(Duration::from_secs(1));
+            pages.push(memory.acquire(u64::MAX, deadline).await.unwrap());
+        }
+        let visited = || node.shards[0].replica.store().counters().rows_visited.get();
+        let before = visited();
+        let response = client.query("SELECT * FROM ks.v").await.unwrap();
+        assert_eq!(response.cells(), alone.cells());
+        assert!((1_000..1_100).contains(&(visited() - before)));
+        drop((client, pages));
         node.stop().await;
     });
 }

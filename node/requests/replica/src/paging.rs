@@ -281,9 +281,12 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand, ReadMode) -> Result<ReadResult, ReadEr
                     // The limit is that of the coordinator that sent the read, which must get a larger permit itself.
                     return Err(ReadError::RowOutgrowsPage);
                 }
-                let is_cut = response
-                    .as_ref()
-                    .is_ok_and(|(rows, _)| rows.byte_count() as u64 >= permit.response_bytes());
+                let is_cut = response.as_ref().is_ok_and(|(rows, _)| {
+                    let bytes = rows.byte_count() as u64;
+                    bytes >= permit.response_bytes()
+                        && !(scans_single_rows(table, &command)
+                            && memory.can_keep(&permit, filled + bytes))
+                });
                 if (is_too_long || is_cut) && permit.can_grow() {
                     // The part is read again and not resumed, so that it still sees a write to a partition whole or not at all.
                     drop(response);
@@ -460,6 +463,11 @@ fn is_by_index(table: &Table, command: &ReadCommand) -> bool {
     command.rows.is_some()
         || (!table.indexes().is_empty()
             && IndexedCondition::of(table, command, Index::is_attached).is_some())
+}
+
+/// Whether a command scans partitions of one row. No response ends within one of those, so it can be resumed anywhere.
+fn scans_single_rows(table: &Table, command: &ReadCommand) -> bool {
+    matches!(command.partitions, Partitions::Range { .. }) && table.clustering().is_empty()
 }
 
 /// The most bytes of one row in a response with this permit.

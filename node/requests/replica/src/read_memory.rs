@@ -346,6 +346,12 @@ impl ReadMemory {
         Ok(())
     }
 
+    /// Whether a read may keep so many `bytes` while it waits for its small permit to [grow](ReadMemory::grow). The permit
+    /// must cover them, and the reads that wait like this must not keep short ones out.
+    pub(crate) fn can_keep(&self, permit: &ReadPermit, bytes: u64) -> bool {
+        bytes <= permit.response_bytes * RESPONSES_PER_READ && self.budget.has_few_small()
+    }
+
     /// Makes the permit of a read that has found nothing so far a small one, if it has its page only in advance.
     pub(crate) fn release_unused(&self, permit: &mut ReadPermit) {
         if permit.is_in_advance

@@ -165,6 +165,11 @@ impl Budget {
         self.ledger.lock().held.total()
     }
 
+    /// Whether small reservations take at most half of what a single flow may have of them.
+    pub(super) fn has_few_small(&self) -> bool {
+        self.ledger.lock().held.small <= self.limit / LARGEST_PART / 2
+    }
+
     pub(super) fn peak(&self) -> u64 {
         self.ledger.lock().peak
     }

@@ -63,6 +63,19 @@ fn whole_pages_leave_a_quarter_to_short_reads() {
 }
 
 #[test]
+fn reads_keep_their_rows_only_while_few_have_small_permits() {
+    run(async {
+        let memory = memory();
+        let _pages = all_pages(&memory).await;
+        let permit = start(&memory).await.unwrap();
+        assert!(memory.can_keep(&permit, 2 * FIRST_BYTES));
+        assert!(!memory.can_keep(&permit, 2 * FIRST_BYTES + 1));
+        let _others = memory.try_acquire(LIMIT / 16).unwrap();
+        assert!(!memory.can_keep(&permit, FIRST_BYTES));
+    });
+}
+
+#[test]
 fn a_read_that_finds_nothing_gives_back_its_page() {
     run(async {
         let memory = memory();
