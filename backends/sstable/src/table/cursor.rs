@@ -18,6 +18,20 @@ use crate::table::reader::Table;
 /// A longer block has a single long value, unless its table has asked for such blocks.
 const LONG_BLOCK_BYTES: usize = 512 << 10;
 
+/// The processor's cache lines have so many bytes.
+const LINE_BYTES: usize = 64;
+
+/// A scan loads so many bytes of a block ahead. The processor follows a longer block by itself.
+const TOUCHED_BYTES_MAX: usize = 8 << 10;
+
+/// Loads the cache lines of a block, so that their misses overlap. A walk over its entries and their cells would wait for
+/// one after the other, because each length says where the next one lies.
+fn touch(block: &[u8]) {
+    let (lines, _) = block.as_chunks::<LINE_BYTES>();
+    let lines = lines.iter().take(TOUCHED_BYTES_MAX / LINE_BYTES);
+    std::hint::black_box(lines.fold(0_u8, |all, [first, ..]| all | first));
+}
+
 /// A position in an SSTable, which may change direction.
 ///
 /// Each move returns whether it is on an entry. A move whose read fails, also with `would_block`, leaves the position as it
@@ -224,6 +238,10 @@ impl Cursor {
             return Ok(false);
         };
         let block = self.read(&position, sought)?;
+        // A compaction has just decoded its block.
+        if !self.is_sequential {
+            touch(&block);
+        }
         let loaded = self.spare.load(block).and_then(|()| match direction {
             Direction::Forward => Ok(()),
             Direction::Reverse => self.spare.seek_to_last(),
