@@ -121,7 +121,7 @@ class Bench:
                     sizes[path] = path.stat().st_size
         return sizes
 
-    def scaled(self, seconds: int) -> float:
+    def scaled(self, seconds: float) -> float:
         """Messina has neither a JIT compiler nor pauses, so a quarter of the time measures it."""
         return seconds if self.is_jvm else seconds / 4
 
@@ -134,10 +134,10 @@ class Bench:
         jit_cpu_s = self.nodes.usage().jit_cpu_s - jit_cpu_s
         return Cost(ops_per_s=count / elapsed_s, cpu_us_per_op=cpu_s / count * 1e6, jit_share=jit_cpu_s / cpu_s)
 
-    def run_until_steady(self, work: Callable[[float], int]) -> bool:
-        """`work` runs for the given seconds. Returns whether it has become steady."""
+    def run_until_steady(self, work: Callable[[float], int], window: float = 0, windows_max: int = 0) -> bool:
+        """`work` runs for the given seconds. The options set the defaults. Returns whether it has become steady."""
         options = self.nodes.options
-        seconds, windows_max = self.scaled(options.window), options.max_warmup // options.window
+        seconds, windows_max = self.scaled(window or options.window), windows_max or options.max_warmup // options.window
         return warmup.is_steady(warmup.warm_up(lambda: self.cost(lambda: work(seconds)), windows_max))
 
     def measure(self, name: str, workload: Workload, max_warmup: int | None = None) -> Measurement:

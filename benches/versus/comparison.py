@@ -46,7 +46,7 @@ class WorkloadOptions(Steady, Profiled, Options):
     baseline_workloads: Sequence[str] = flag(
         (), "those of the workloads that --baseline runs (all)", type=str, nargs="+", metavar="WORKLOAD"
     )
-    headline_warmup: int | None = flag(None, "seconds in place of --max-warmup for Cassandra's headline workloads")
+    headline_warmup: int | None = flag(None, "seconds in place of --max-warmup for the headline workloads")
     shards: int = flag(1, "of each Messina node, all on its one CPU")
     unaware_driver: bool = flag(False, "hide shards and tablets from latte's driver, so that requests cross shards")
     nodes: int = flag(1, "3 means RF 3 and QUORUM", choices=[1, 3])
@@ -86,7 +86,7 @@ def measure_server(server: Server, latte: Path, options: WorkloadOptions) -> dic
             workload = WORKLOADS[name]
             try:
                 tables.prepare(workload)
-                is_quoted = running.is_jvm and name in GROUPS["headline"]
+                is_quoted = name in GROUPS["headline"]
                 result = running.measure(name, workload, options.headline_warmup if is_quoted else None)
             except BenchmarkError as error:
                 raise BenchmarkError(f"{server.name}, {name}: {error}") from None

@@ -2,14 +2,17 @@
 
 import itertools
 import struct
+from functools import partial
+from types import SimpleNamespace
 
 import pytest
 from harness.process import BenchmarkError
 from versus import cql
 from versus.figures import CPU_US, Figures
 from versus.operations import plan
-from versus.operations.bench import repeat
+from versus.operations.bench import repeat, warm_up_and_measure
 from versus.operations.cases import CASES, Operation, collection
+from versus.results import Cost
 from versus.transactions.client import CUSTOM_PAYLOAD, Connection
 
 RESULT = 0x08
@@ -43,6 +46,25 @@ def test_only_an_operation_that_touches_more_may_cost_ten_times_as_much():
         ["10.0", "at most 30", "yes"],
         ["2.00", "at most 1", "no"],
     ]
+
+
+@pytest.mark.parametrize(("cassandra_us", "is_close"), [(25, True), (35, False)])
+def test_cassandra_gets_the_long_warm_up_only_near_the_lowest_ratio(cassandra_us, is_close):
+    figures, warm_ups = Figures([]), []
+    for case in "first", "second":
+        figures.add(case, {CPU_US: 10})
+    cost = Cost(ops_per_s=1, cpu_us_per_op=cassandra_us, jit_share=0)
+    assert plan.is_close(figures, "first", cost)
+    figures.add("first", {CPU_US: 20}, "Cassandra")
+
+    def run_until_steady(_work, *short):
+        warm_ups.append("short" if short else "long")
+        return not short
+
+    nodes = SimpleNamespace(options=plan.OperationOptions())
+    bench = SimpleNamespace(is_jvm=True, nodes=nodes, run_until_steady=run_until_steady, cost=lambda _: cost)
+    assert warm_up_and_measure(bench, None, partial(plan.is_close, figures, "second")) == (cost, is_close)
+    assert warm_ups == ["short", "long"][: 1 + is_close]
 
 
 def frame(body, opcode=RESULT, flags=0):

@@ -14,6 +14,8 @@ from versus.transactions.client import Client, Connection, after, succeeded
 
 # Few, because a cold JVM must meet its timeouts.
 LOAD_IN_FLIGHT = 32
+# Cassandra's first warm-up and measurement of an operation. All operations together must take minutes.
+SHORT_WINDOW_S, SHORT_WINDOWS_MAX, SHORT_DURATION_S = 0.5, 6, 1
 
 
 def load(bench: Bench, name: str, table: Table) -> None:
@@ -34,7 +36,7 @@ def write(bench: Bench, rows: Load) -> None:
     succeeded(Client(bench.nodes).run_each(rows.statement, rows.count, LOAD_IN_FLIGHT))
 
 
-def measure(bench: Bench, table: Table, operation: Operation) -> tuple[Cost, bool]:
+def measure(bench: Bench, table: Table, operation: Operation, is_close: Callable[[Cost], bool]) -> tuple[Cost, bool]:
     """Also returns whether the server was steady."""
     if table.writes_in_memtable and operation.rows == 0:
         for each in table.loads:
@@ -48,8 +50,20 @@ def measure(bench: Bench, table: Table, operation: Operation) -> tuple[Cost, boo
         def work(seconds: float) -> int:
             return repeat(connection, operation, numbers, in_flight, after(seconds))
 
+        return warm_up_and_measure(bench, work, is_close)
+
+
+def warm_up_and_measure(bench: Bench, work: Callable[[float], int], is_close: Callable[[Cost], bool]) -> tuple[Cost, bool]:
+    """A JVM gets the long warm-up only if a short run `is_close`. Also returns whether the server was steady."""
+    if bench.is_jvm:
+        is_steady = bench.run_until_steady(work, SHORT_WINDOW_S, 1 if bench.nodes.options.quick else SHORT_WINDOWS_MAX)
+        cost = bench.cost(lambda: work(SHORT_DURATION_S))
+        if not is_close(cost):
+            return cost, is_steady
         is_steady = bench.run_until_steady(work)
-        return bench.cost(lambda: work(bench.scaled(options.duration))), is_steady
+    else:
+        is_steady = bench.run_until_steady(work, SHORT_WINDOW_S)
+    return bench.cost(lambda: work(bench.scaled(bench.nodes.options.duration))), is_steady
 
 
 def repeat(
