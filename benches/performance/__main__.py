@@ -34,7 +34,7 @@ from performance.store import Identity, Store
 DESCRIPTION = f"""\
 Generates {references.PAGE}, its plots and the README's headline from one build on this machine,
 which must be otherwise idle. The measurements take about
-{sum(each.minutes for each in MEASUREMENTS):.0f} minutes on two cores, after the builds
+{sum(each.minutes for each in MEASUREMENTS):.0f} minutes on two fast cores, after the builds
 and the first installation of the tools. An interrupted run resumes when you repeat its
 command. Missed goals are reported, but are no failure. Exits with 1 if other pages must change, and
 with 2 if it cannot measure. Needs two CPUs, 10 GB below $TMPDIR, JDK 17, Maven, cargo and npm."""
@@ -60,7 +60,9 @@ def parse() -> argparse.Namespace:
         help="how to build, or how --binary was built (packages, which is profile-guided)",
     )
     option(
-        "--baseline", type=Path, help="the last release with the profile dist, in place of a build"
+        "--baseline",
+        type=Path,
+        help="the last release, in place of a build; its profile is release with --profile release, and else dist",
     )
     option(
         "--only",
@@ -94,8 +96,6 @@ def parse() -> argparse.Namespace:
         parser.error("the page names the build, so give --profile with --binary")
     if options.programs and not options.binary:
         parser.error("--programs needs --binary")
-    if options.baseline and options.profile == "release":
-        parser.error("--baseline needs the profile dist or packages, with which it is comparable")
     if options.overload and (options.only or options.baseline):
         parser.error("--overload excludes --only and --baseline")
     options.profile = options.profile or "packages"
@@ -159,11 +159,13 @@ def measure_all(
             output = measure(each)
         except idle.BusyError:
             raise
-        except BenchmarkError as error:
+        except (BenchmarkError, OSError) as error:
             progress(f"error: {error}")
             failed.append(each.name)
         else:
-            store.save(each.name, each.words(quick=quick), output, time.monotonic() - started)
+            seconds = time.monotonic() - started
+            store.save(each.name, each.words(quick=quick), output, seconds)
+            progress(f"{each.name}: took {seconds / 60:.1f} minutes")
     if failed:
         raise BenchmarkError(f"{', '.join(failed)} failed; remove the cause, and {idle.RESUME}")
 
@@ -202,7 +204,7 @@ def publish(store: Store, root: Path, draw: Draw) -> int:
     for name in "one-node", "three-nodes":
         for caveat in figures.document(name)["caveats"]:
             progress(f"note: {name}: {caveat}")
-    for miss in goals.misses(figures):
+    for miss in goals.misses(figures, identity.release):
         progress(f"missed goal: {miss}")
     changes = [*references.broken_links(root, text)]
     if not identity.quick:
@@ -220,8 +222,8 @@ def main() -> int:
         built = build.given(options.binary, options.programs or options.binary.parent)
     else:
         built = build.with_cargo(options.profile)
-    # The last release gets link-time optimisation, so a build without it cannot be compared.
-    if options.profile != "release" and not options.overload:
+    # Our own build of the last release gets link-time optimisation, so a build without it cannot be compared.
+    if options.baseline or (options.profile != "release" and not options.overload):
         built = build.with_baseline(built, options.baseline)
     store = Store(options.results.resolve(), identify(built, options.profile, quick=options.quick))
     built = built.copy_to(store.directory / "bin")
@@ -231,7 +233,7 @@ def main() -> int:
     prepare(measurements, built, quick=options.quick)
     if options.prepare:
         return 0
-    measure_all(measurements, store, lambda each: runner.measure(each, built, quick=options.quick))
+    measure_all(measurements, store, lambda each: runner.measure(each, built, store.directory, quick=options.quick))
     return (publish_overload if options.overload else publish)(store, ROOT, charts.draw)
 
 

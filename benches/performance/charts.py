@@ -71,7 +71,7 @@ def headline(figures: Figures, release: str | None) -> Chart:
         messina, cassandra = figures.compared("one-node", workload, CPU)
         ratios["Messina"].append(cassandra / messina)
         if release:
-            ratios[f"Messina {release}"].append(cassandra / figures.baseline_cpu(workload))
+            ratios[f"Messina {release}"].append(cassandra / figures.beside_baseline("one-node", workload)[1])
     return Chart(
         "performance-cpu.svg",
         "Cassandra's CPU time for an operation, divided by Messina's",

@@ -78,9 +78,14 @@ class Figures:
         messina, cassandra = self.comparison(name, workload)
         return figure(messina, metric), figure(cassandra, metric)
 
-    def baseline_cpu(self, workload: str) -> float:
-        """The CPU time of the last release."""
-        return figure(self._comparison("one-node", workload)["baseline"], CPU)
+    def beside_baseline(self, name: str, workload: str) -> Pair:
+        """The CPU time of this build, and that of the last release."""
+        found = self._comparison(name, workload)
+        return figure(found["messina"], CPU), figure(found["baseline"], CPU)
+
+    def is_baseline_steady(self, name: str, workload: str) -> bool:
+        """Whether both builds were."""
+        return all(self._comparison(name, workload)[each]["steady"] for each in ("messina", "baseline"))
 
     def is_steady_alone(self, name: str, workload: str) -> bool:
         """Whether a measurement with `--messina-only` has no mark on the workload."""

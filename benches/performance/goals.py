@@ -29,6 +29,15 @@ HEADLINE_CPU_MIN = {
 # The same ratio on three nodes.
 THREE_NODE_CPU_MIN = {"lwt-update": 10, "lwt-hot": 10, "counter-update": 10}
 
+# The CPU time of this build, divided by that of a release: what it must stay below, and the goal.
+RELEASE_CPU_MAX = {
+    "0.5": {
+        ("one-node", "series-append"): (0.85, 0.5),
+        ("one-node", "ycsb-e"): (0.6, 0.3),
+        ("three-nodes", "rows-write-2"): (0.75, 0.5),
+    }
+}
+
 # The CPU time of `sstable`, divided by that of `lsm`.
 ENGINE_CPU_MAX = {
     ("engines", "sustained overwrites"): 0.5,
@@ -50,10 +59,14 @@ class Goal:
     at_least: float | None = None
     # A lower figure than `at_least`, whose miss is more serious.
     must_reach: float | None = None
+    # The same for `at_most`.
+    must_not_exceed: float | None = None
 
     def miss(self) -> str | None:
         if self.must_reach is not None and self.value < self.must_reach:
             return f"{self.name} is {number(self.value)}, and must be at least {self.must_reach}"
+        if self.must_not_exceed is not None and self.value > self.must_not_exceed:
+            return f"{self.name} is {number(self.value)}, and must be at most {self.must_not_exceed}"
         if self.at_most is not None and self.value > self.at_most:
             return f"{self.name} is {number(self.value)}, and should be at most {self.at_most}"
         if self.at_least is not None and self.value < self.at_least:
@@ -61,9 +74,10 @@ class Goal:
         return None
 
 
-def misses(figures: Figures) -> list[str]:
+def misses(figures: Figures, release: str | None) -> list[str]:
     groups = _requests, _operations, _space, _one_node, _engines, _scaling, _jobs
-    found = [miss for group in groups for goal in group(figures) if (miss := goal.miss())]
+    goals = [*_last_release(figures, release), *(goal for group in groups for goal in group(figures))]
+    found = [miss for goal in goals if (miss := goal.miss())]
     return found + overload_misses(figures) + _unsteady(figures)
 
 
@@ -74,6 +88,12 @@ def overload_misses(figures: Figures) -> list[str]:
         at_most, at_least = (None, each.limit) if each.at_least else (each.limit, None)
         found.append(f"{name} has no answers" if value is None else Goal(name, value, at_most, at_least).miss())
     return [miss for miss in found if miss]
+
+
+def _last_release(figures: Figures, release: str | None) -> Iterator[Goal]:
+    for (name, workload), (must, goal) in RELEASE_CPU_MAX.get(release or "", {}).items():
+        times = ratio(figures.beside_baseline(name, workload))
+        yield Goal(f"{name}, {workload}: CPU over that of {release}", times, goal, must_not_exceed=must)
 
 
 def _requests(figures: Figures) -> Iterator[Goal]:

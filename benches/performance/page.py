@@ -8,7 +8,9 @@ from string import Template
 from harness import markdown
 from harness.process import BenchmarkError
 from versus import warmup
+from versus.operations.bench import SHORT_WINDOW_S, SHORT_WINDOWS_MAX
 from versus.operations.cases import FACTOR
+from versus.operations.plan import CLOSE_FACTOR
 from versus.report import number, times
 from versus.vectors import library
 from versus.vectors.data import FILTERED_QUERIES
@@ -82,7 +84,7 @@ def render(figures: Figures, identity: Identity) -> str:
         three_jit_percent=_jit_percent(figures, "three-nodes"),
         headline_chart=charts.headline(figures, identity.release).markdown(),
         one_node=request_tables.compared(figures, "one-node", plan.HEADLINE),
-        last_release=_last_release(figures, identity.release) if identity.release else "",
+        last_release=_last_release(figures, identity.release, identity.profile) if identity.release else "",
         ycsb_chart=charts.ycsb(figures).markdown(),
         ycsb=request_tables.compared(figures, "one-node", plan.YCSB),
         ycsb_records=f"{YCSB.parameters['records']:,}",
@@ -90,6 +92,8 @@ def render(figures: Figures, identity: Identity) -> str:
         operations=operations.table(figures),
         operations_factor=FACTOR,
         operations_in_flight=ordinary["in_flight"],
+        operations_short_warmup=f"{SHORT_WINDOW_S * SHORT_WINDOWS_MAX:g}",
+        operations_close=CLOSE_FACTOR,
         operations_warmup=ordinary["max_warmup"],
         shards=plan.SHARDS,
         drivers=request_tables.drivers(figures),
@@ -114,6 +118,7 @@ def render(figures: Figures, identity: Identity) -> str:
         vectors=_vectors(figures),
         equal_recall=EQUAL_RECALL,
         filtered_queries=FILTERED_QUERIES,
+        vector_warmup=vectors["options"]["max_warmup"],
         faiss=library.VERSION,
         vectors_compared=_vectors_compared(figures),
         grow_mb=f"{scale_out['size']:,}",
@@ -147,12 +152,14 @@ def with_overload(text: str, figures: Figures, identity: Identity) -> str:
     return f"{head}\n{section}{found[1]}{tail}"
 
 
-def _last_release(figures: Figures, release: str) -> str:
+def _last_release(figures: Figures, release: str, profile: str) -> str:
+    build = "`--release` too" if profile == "release" else "`--profile dist`, without profile-guided optimisation"
     return (
         "### The last release\n\n"
         f"Cassandra's figures vary between runs, so the same run also measures Messina {release},"
-        " with its default engine. It is built with `--profile dist`, without profile-guided"
-        f" optimisation.\n\n{request_tables.baseline(figures, release)}\n\n"
+        f" with its default engine. It is built with {build}. The sections below describe"
+        " [YCSB](#ycsb) and the [writes on three nodes](#two-requests-in-flight)."
+        f"\n\n{request_tables.baseline(figures, release)}\n\n"
     )
 
 

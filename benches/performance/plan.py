@@ -22,7 +22,11 @@ STRONG = {
     "lwt-hot": "strong-lwt-hot",
 }
 THREE_NODE_OPTIONS = "--nodes 3 --sync batch"
-THREE_NODE_DURATIONS = "--window 3 --max-warmup 30 --duration 8"
+THREE_NODE_DURATIONS = "--window 2 --max-warmup 14 --duration 5"
+
+# The workloads that the last release runs too, by measurement. A workload must find the same data
+# with both builds, so `ycsb-e` follows the rest of YCSB, and `rows-write-2` is the first on its nodes.
+BASELINE_WORKLOADS = {"one-node": (*HEADLINE, *GROUPS["ycsb"]), "three-nodes": ("rows-write-2",)}
 
 # The measurement of each server. They are two, so that a void run of one does not discard the other.
 OPEN_LOOP = {"Messina": "open-loop", "Cassandra": "open-loop-cassandra"}
@@ -34,7 +38,7 @@ SUSTAINED_MEMORY = "512MB"
 @dataclass(frozen=True)
 class Measurement:
     name: str
-    # An estimate for two idle cores.
+    # An estimate for two idle cores of an AMD EPYC.
     minutes: float
     # `VERSUS`, or a path below the directory of the benchmark programs.
     program: str
@@ -47,91 +51,45 @@ class Measurement:
     starts_nodes: bool = True
     needs_latte: bool = False
     needs_cassandra: bool = False
-    # Whether it also measures the headline of the last release, if the run has that.
-    has_baseline: bool = False
 
     def words(self, *, quick: bool) -> list[str]:
         return f"{self.arguments} {self.quick_size if quick else self.size}".split()
 
 
-# The short ones come first, so that a broken set-up shows early.
+# The first four are short, and show a broken set-up early. The others follow by their importance.
 MEASUREMENTS = (
     Measurement("disk", 0.1, "disk", quick_size="--syncs 20", starts_nodes=False),
-    Measurement("startup", 0.2, "startup", quick_size="--runs 1 --idle 1"),
-    Measurement("replay", 0.5, "replay", quick_size="--megabytes 32"),
+    Measurement("startup", 0.1, "startup", quick_size="--runs 1 --idle 1"),
+    Measurement("replay", 0.2, "replay", quick_size="--megabytes 32"),
     Measurement(
-        "strong",
-        1.5,
+        "space",
+        1.3,
         VERSUS,
-        f"{' '.join(STRONG.values())} {THREE_NODE_OPTIONS} --messina-only",
-        THREE_NODE_DURATIONS,
+        "speed scan space compression",
+        "--rows 500000 --series 250 --documents 75000",
         "--quick",
+        file="speed.json",
         needs_latte=True,
-    ),
-    *(
-        Measurement(
-            name,
-            1.3,
-            VERSUS,
-            f"{' '.join(ROWS)} --messina-only --shards {SHARDS} {flag}",
-            "--max-warmup 32 --duration 6",
-            "--quick",
-            needs_latte=True,
-        )
-        for name, flag in (("aware-driver", ""), ("unaware-driver", "--unaware-driver"))
-    ),
-    *(
-        Measurement(
-            OPEN_LOOP[server],
-            minutes,
-            VERSUS,
-            f"open-loop --{server.lower()}-only" + (" --memory 4096" if server == "Cassandra" else ""),
-            quick_size="--quick",
-            file="open-loop.json",
-            needs_cassandra=server == "Cassandra",
-        )
-        for server, minutes in (("Messina", 2), ("Cassandra", 6))
-    ),
-    Measurement(
-        "scale-out",
-        15,
-        VERSUS,
-        "scale-out grow clients --messina-only --load 20",
-        "--clients-size 50 --duration 5",
-        "--size 30 --clients-size 10 --duration 2",
-        file="scale-out.json",
-        needs_latte=True,
-    ),
-    Measurement("jobs", 4, "jobs", quick_size="--rows 20000"),
-    Measurement(
-        "vectors",
-        25,
-        VERSUS,
-        "vectors",
-        "--max-warmup 40",
-        "--rows 5000 --memory 1024 --window 1 --max-warmup 1 --duration 1",
-        file="vectors.json",
         needs_cassandra=True,
     ),
-    Measurement("operations", 20, VERSUS, "operations", quick_size="--quick", file="operations.json", needs_cassandra=True),
-    # One JVM runs all of these, so that each finds most of its code compiled. It takes about 20 of
-    # the minutes, Messina 6.5 and the last release 3.5. The README quotes the headline, which
-    # therefore has much longer to become steady.
+    # One JVM runs all of these, so that each finds most of its code compiled. It takes about 10 of
+    # the minutes, and each build of Messina 4. The README quotes the headline, which therefore has
+    # much longer to become steady.
     Measurement(
         "one-node",
-        30,
+        18,
         VERSUS,
         f"{' '.join(ROWS)} headline ycsb",
-        "--max-warmup 40 --headline-warmup 240 --duration 12",
+        "--window 3 --max-warmup 18 --headline-warmup 240 --duration 6",
         "--quick",
         file="results.json",
         needs_latte=True,
         needs_cassandra=True,
-        has_baseline=True,
     ),
+    Measurement("operations", 9, VERSUS, "operations", quick_size="--quick", file="operations.json", needs_cassandra=True),
     Measurement(
         "three-nodes",
-        16,
+        6,
         VERSUS,
         f"{' '.join(dict.fromkeys((*ROWS, *THREE_NODES)))} {THREE_NODE_OPTIONS}",
         THREE_NODE_DURATIONS,
@@ -141,35 +99,69 @@ MEASUREMENTS = (
         needs_cassandra=True,
     ),
     Measurement(
-        "space",
-        4.5,
+        "strong",
+        0.9,
         VERSUS,
-        "speed scan space compression",
-        "--rows 500000 --series 500 --documents 150000",
+        f"{' '.join(STRONG.values())} {THREE_NODE_OPTIONS} --messina-only",
+        THREE_NODE_DURATIONS,
         "--quick",
-        file="speed.json",
         needs_latte=True,
+    ),
+    # It keeps all rows, because a filter would look cheaper in a smaller table.
+    Measurement(
+        "vectors",
+        8,
+        VERSUS,
+        "vectors",
+        "--window 1 --max-warmup 30 --duration 2",
+        "--rows 5000 --memory 1024 --window 1 --max-warmup 1 --duration 1",
+        file="vectors.json",
         needs_cassandra=True,
     ),
-    Measurement(
-        "engines",
-        4,
-        "engines",
-        "--parts serial,cpu,space,drop",
-        "--rows 600000",
-        "--rows 40000",
+    *(
+        Measurement(
+            name,
+            0.6,
+            VERSUS,
+            f"{' '.join(ROWS)} --messina-only --shards {SHARDS} {flag}",
+            "--max-warmup 32 --duration 3",
+            "--quick",
+            needs_latte=True,
+        )
+        for name, flag in (("aware-driver", ""), ("unaware-driver", "--unaware-driver"))
     ),
+    Measurement(OPEN_LOOP["Messina"], 1.7, VERSUS, "open-loop --messina-only", "", "--quick", file="open-loop.json"),
     Measurement(
-        "engines-uncached", 3, "engines", "--parts uncached", "--rows 300000", "--rows 4000"
+        OPEN_LOOP["Cassandra"],
+        4.2,
+        VERSUS,
+        "open-loop --cassandra-only --memory 4096",
+        "--max-warmup 90",
+        "--quick",
+        file="open-loop.json",
+        needs_cassandra=True,
     ),
-    Measurement("model", 0.5, "model", starts_nodes=False),
+    Measurement("engines", 1.5, "engines", "--parts serial,cpu,space,drop", "--rows 600000", "--rows 40000"),
+    Measurement("engines-uncached", 1.5, "engines", "--parts uncached", "--rows 200000", "--rows 4000"),
+    Measurement("model", 0.2, "model", starts_nodes=False),
     Measurement(
         "sustained",
-        1.5,
+        0.6,
         "sustained",
         f"--memory {SUSTAINED_MEMORY}",
         f"--megabytes {SUSTAINED_MIB}",
         "--megabytes 32",
+    ),
+    Measurement("jobs", 0.7, "jobs", size="--rows 1000000", quick_size="--rows 20000"),
+    Measurement(
+        "scale-out",
+        2.5,
+        VERSUS,
+        "scale-out grow clients --messina-only --load 20",
+        "--size 300 --clients-size 20 --duration 4",
+        "--size 30 --clients-size 10 --duration 2",
+        file="scale-out.json",
+        needs_latte=True,
     ),
 )
 

@@ -12,6 +12,7 @@ from performance.figures import CPU, SERVERS, THROUGHPUT, Figures, figure, ratio
 TIMES = "Cassandra / Messina"
 # The metrics of the tables that have a row for each server, and their headings.
 DETAILS = {CPU: "CPU, µs", THROUGHPUT: "ops/s", "p50_ms": "p50, ms", "p99_ms": "p99, ms"}
+NODES = {"one-node": "1", "three-nodes": "3"}
 DRIVERS = {"aware-driver": "Messina, aware driver", "unaware-driver": "Messina, unaware driver"}
 
 
@@ -36,17 +37,18 @@ def strong(figures: Figures) -> str:
 
 def baseline(figures: Figures, release: str) -> str:
     rows = []
-    for workload in plan.HEADLINE:
-        messina, _ = figures.compared("one-node", workload, CPU)
-        old = figures.baseline_cpu(workload)
-        rows.append([f"`{workload}`", number(messina), number(old), f"{old / messina:.2f}"])
-    heading = ["Workload", "This build, CPU µs", f"{release}, CPU µs", f"{release} / this build"]
+    for name, workloads in plan.BASELINE_WORKLOADS.items():
+        for workload in workloads:
+            cpu = figures.beside_baseline(name, workload)
+            title = marked(f"`{workload}`", is_steady=figures.is_baseline_steady(name, workload))
+            rows.append([title, NODES[name], *map(number, cpu), f"{ratio(cpu):.2f}"])
+    heading = ["Workload", "Nodes", "This build, CPU µs", f"{release}, CPU µs", f"This build / {release}"]
     return markdown.table(heading, rows)
 
 
 def few_in_flight(figures: Figures) -> str:
     rows = []
-    for name, nodes in ("one-node", "1"), ("three-nodes", "3"):
+    for name, nodes in NODES.items():
         for workload in plan.FEW_IN_FLIGHT:
             messina, cassandra = figures.compared(name, workload, CPU)
             for server in SERVERS:

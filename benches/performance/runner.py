@@ -10,7 +10,7 @@ from harness.process import Child, Command, spawn
 
 from performance import idle
 from performance.build import BASELINE, SERVER, Build
-from performance.plan import VERSUS, Measurement
+from performance.plan import BASELINE_WORKLOADS, VERSUS, Measurement
 
 CHECK_PERIOD_S = 10
 TIMEOUT_S = 90 * 60
@@ -20,14 +20,14 @@ def command(measurement: Measurement, build: Build, output: Path, *, quick: bool
     words, server = measurement.words(quick=quick), build.files[SERVER]
     if measurement.program == VERSUS:
         flags: list[str | Path] = ["--binary", server, "--output", output]
-        if measurement.has_baseline and BASELINE in build.files:
-            flags += ["--baseline", build.files[BASELINE], "--baseline-workloads", "headline"]
+        if measurement.name in BASELINE_WORKLOADS and BASELINE in build.files:
+            flags += ["--baseline", build.files[BASELINE], "--baseline-workloads", *BASELINE_WORKLOADS[measurement.name]]
         return [ROOT / "benches/versus/run", *words, *flags]
     program = build.files[measurement.program]
     return [program, *words, "--program", server] if measurement.starts_nodes else [program, *words]
 
 
-def measure(measurement: Measurement, build: Build, *, quick: bool) -> str:
+def measure(measurement: Measurement, build: Build, logs: Path, *, quick: bool) -> str:
     """Returns its output, or the file that it writes. A quick run may share the machine."""
     if not quick:
         idle.wait_until_idle()
@@ -36,7 +36,10 @@ def measure(measurement: Measurement, build: Build, *, quick: bool) -> str:
         directory = Path(name)
         words = command(measurement, build, directory, quick=quick)
         with spawn(measurement.name, words, directory, {"TMPDIR": name}) as child:
-            watch(child, needs_idle=not quick)
+            try:
+                watch(child, needs_idle=not quick)
+            finally:  # After a failure, only the log has the figures that were measured until then.
+                (logs / f"{measurement.name}.log").write_text(child.output())
             return (
                 (directory / measurement.file).read_text() if measurement.file else child.output()
             )

@@ -27,11 +27,11 @@ from versus.vectors import measure as vectors
 from versus.vectors.plan import report
 
 CPUS = [0, 1]
-BASELINE = ["--baseline", __file__, "--baseline-workloads", "headline"]
-WORDS = {
-    each.name: each.words(quick=False) + (BASELINE if each.has_baseline else [])
-    for each in plan.MEASUREMENTS
+BASELINE = {
+    name: ["--baseline", __file__, "--baseline-workloads", *workloads]
+    for name, workloads in plan.BASELINE_WORKLOADS.items()
 }
+WORDS = {each.name: each.words(quick=False) + BASELINE.get(each.name, []) for each in plan.MEASUREMENTS}
 
 PROGRAMS = {
     "disk": """

@@ -34,7 +34,8 @@ NAMES = [each.name for each in MEASUREMENTS]
     [
         "| `rows-read` | 5.00 | 100 | 20 times | 200,000 | 10,000 |",
         "| `rows-write` † | 5.00 | 100 | 20 times | 200,000 | 10,000 |",
-        "| `flushed-mixed` | 5.00 | 8.00 | 1.60 |",
+        "| `ycsb-e` | 1 | 5.00 | 8.00 | 0.62 |",
+        "| `rows-write-2` | 3 | 50.0 | 8.00 | 6.25 |",
         "| `ycsb-e` | 5.00 | 100 | 20 times | 200,000 | 10,000 |",
         "| `rows-read-2` | 3 | Messina | 50.0 | 20,000 | 1.00 | 2.00 | 20 times |",
         "| `rows-read-2` | 3 | Cassandra | 1,000 | 1,000 | 1.00 | 2.00 |  |",
@@ -103,7 +104,7 @@ def test_a_missing_figure_is_an_error() -> None:
 
 
 def test_only_missed_goals_are_reported() -> None:
-    assert goals.misses(FIGURES) == [
+    assert goals.misses(FIGURES, None) == [
         "one-node, rows-write: Cassandra's CPU over Messina's is 20.0, and should be at least 25",
         "one-node, rows-read: Cassandra's CPU over Messina's is 20.0, and must be at least 22",
         "one-node, flushed-read: Cassandra's CPU over Messina's is 20.0, and should be at least 25",
@@ -116,6 +117,20 @@ def test_only_missed_goals_are_reported() -> None:
         "jobs, view build: serial share is 6.00, and should be at most 5",
         "the README quotes `rows-write` on one node, which was not steady; delete one-node.json to measure it again",
     ]
+
+
+def test_goals_are_relative_to_the_release_that_they_name() -> None:
+    assert goals.misses(FIGURES, "9.8") == goals.misses(FIGURES, None)
+    assert goals.misses(FIGURES, "0.5")[:3] == [
+        "one-node, series-append: CPU over that of 0.5 is 0.625, and should be at most 0.5",
+        "one-node, ycsb-e: CPU over that of 0.5 is 0.625, and must be at most 0.6",
+        "three-nodes, rows-write-2: CPU over that of 0.5 is 6.25, and must be at most 0.75",
+    ]
+
+
+def test_the_page_says_how_the_last_release_was_built() -> None:
+    assert "It is built with `--profile dist`" in page.render(FIGURES, IDENTITY)
+    assert "It is built with `--release` too" in page.render(FIGURES, replace(IDENTITY, profile="release"))
 
 
 @pytest.mark.parametrize(
@@ -183,10 +198,10 @@ def pending_names(store: Store) -> list[str]:
 
 @pytest.mark.parametrize(
     ("error", "left"),
-    [(idle.BusyError("busy"), NAMES[2:]), (BenchmarkError("broken"), NAMES[2:3])],
+    [(idle.BusyError("busy"), NAMES[2:]), (BenchmarkError("broken"), NAMES[2:3]), (OSError(), NAMES[2:3])],
 )
 def test_a_run_resumes_and_only_then_writes_the_page(
-    manual: Path, error: BenchmarkError, left: list[str]
+    manual: Path, error: Exception, left: list[str]
 ) -> None:
     def fail_third(measurement: Measurement) -> str:
         if measurement.name == NAMES[2]:
@@ -194,7 +209,7 @@ def test_a_run_resumes_and_only_then_writes_the_page(
         return recorded(measurement)
 
     store = Store(manual / "target", IDENTITY)
-    with pytest.raises(type(error)):
+    with pytest.raises(BenchmarkError):
         measure_all(MEASUREMENTS, store, fail_third)
     assert pending_names(store) == left
     publish(store, manual, draw)
@@ -268,19 +283,28 @@ def test_the_readme_has_its_markers(tmp_path: Path) -> None:
     assert readme.rewrite(tmp_path, "new")
 
 
-def test_the_measurements_fit_into_140_minutes() -> None:
-    assert sum(each.minutes for each in MEASUREMENTS) <= 140
+def test_the_measurements_fit_into_an_hour() -> None:
+    assert sum(each.minutes for each in MEASUREMENTS) <= 60
+
+
+def test_a_failed_measurement_leaves_its_log(tmp_path: Path) -> None:
+    program = tmp_path / "disk"
+    program.write_text("#!/bin/sh\necho a figure; exit 1")
+    program.chmod(0o755)
+    with pytest.raises(BenchmarkError, match="failed with status 1"):
+        runner.measure(MEASUREMENTS[0], build.given(program, tmp_path), tmp_path, quick=True)
+    assert (tmp_path / "disk.log").read_text() == "a figure\n"
 
 
 def test_the_last_release_is_named_by_its_version() -> None:
     assert re.fullmatch(r"\d+(\.\d+)+", build.last_release())
 
 
-def test_only_the_comparison_on_one_node_gets_the_last_release() -> None:
+def test_only_the_comparisons_of_latte_get_the_last_release() -> None:
     built = build.Build({build.SERVER: Path("new"), build.BASELINE: Path("old")})
     versus = [each for each in MEASUREMENTS if each.program == "versus"]
     commands = {each.name: runner.command(each, built, Path(), quick=False) for each in versus}
-    assert [name for name, words in commands.items() if Path("old") in words] == ["one-node"]
+    assert [name for name, words in commands.items() if Path("old") in words] == ["one-node", "three-nodes"]
 
 
 @pytest.mark.parametrize(
