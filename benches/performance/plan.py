@@ -141,7 +141,7 @@ MEASUREMENTS = (
         file="open-loop.json",
         needs_cassandra=True,
     ),
-    Measurement("engines", 1.5, "engines", "--parts serial,cpu,space,drop", "--rows 600000", "--rows 40000"),
+    Measurement("engines", 2.3, "engines", "--parts serial,indexed,cpu,space,drop", "--rows 600000", "--rows 40000"),
     Measurement("engines-uncached", 1.5, "engines", "--parts uncached", "--rows 200000", "--rows 4000"),
     Measurement("model", 0.2, "model", starts_nodes=False),
     Measurement(
