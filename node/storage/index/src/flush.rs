@@ -75,6 +75,8 @@ struct Changes {
     /// A vector index forgets its lists.
     drops_header: bool,
     vectors: VectorChanges,
+    /// What `vectors` has changed in the lists.
+    entries: Entries,
 }
 
 impl Changes {
@@ -173,6 +175,8 @@ pub struct PostingsBuffer {
     space: (Space, Option<Arc<Table>>),
     put_bytes: usize,
     deleted_bytes: usize,
+    /// So many more bytes of changed vectors count towards neither.
+    pub vector_allowance_bytes: usize,
     /// Shares of the memory for postings, beside its own.
     borrowed: Vec<OwnedSemaphorePermit>,
     /// They last until its postings are installed, or it has failed.
@@ -198,6 +202,7 @@ impl PostingsBuffer {
             space: (Space::STORE, None),
             put_bytes: 0,
             deleted_bytes: 0,
+            vector_allowance_bytes: 0,
             borrowed: Vec::new(),
             announced: Vec::new(),
             counts: (0, 0),
@@ -430,7 +435,7 @@ impl PostingsBuffer {
         let mut push = |mut posting: Posting<'_>, is_put: bool| {
             if index.vector().is_some() && posting.term == VECTOR_TERM {
                 let position = &row.position().concat();
-                return match (
+                let bytes = match (
                     Member::of(&StoredPosting { posting, position }),
                     self.newer.vector(),
                 ) {
@@ -440,6 +445,9 @@ impl PostingsBuffer {
                     (Some(member), _) => changes.vectors.delete(member.posting_key(id)),
                     (None, _) => unreachable!("the path of {posting:?} is no digest"),
                 };
+                let allowed = bytes.min(self.vector_allowance_bytes);
+                self.vector_allowance_bytes -= allowed;
+                return bytes - allowed;
             }
             if injected_bug!(self.bugs, PostingWithoutPath) {
                 posting.path = &[];
@@ -494,16 +502,23 @@ impl PostingsBuffer {
         };
     }
 
-    /// The entries of the vector indexes. One that is damaged begins anew, as rows must not wait for it.
-    fn vector_entries(
+    /// The spaces in which it has yet to [change lists](Self::change_lists).
+    pub fn list_spaces(&self) -> impl Iterator<Item = Space> {
+        let changes = self.changes.iter();
+        changes.filter_map(|(id, changes)| (changes.vectors.len() > 0).then_some(id.space))
+    }
+
+    /// Computes the entries of the vector indexes. One that is damaged begins anew, as rows must not wait for it.
+    ///
+    /// From the snapshot of `reader` until this merge is [installed](Self::installed), no other one may change their lists.
+    pub fn change_lists(
         &mut self,
         context: &impl FlushHost,
         reader: &Reader,
-    ) -> Result<BTreeMap<IndexId, Entries>, StorageError> {
-        let mut entries = BTreeMap::new();
+    ) -> Result<(), StorageError> {
         for (&id, changes) in &mut self.changes {
             if changes.drops_header {
-                entries.insert(id, Entries::from([(header_key(id), None)]));
+                changes.entries = Entries::from([(header_key(id), None)]);
             }
             let vectors = std::mem::take(&mut changes.vectors);
             let definition = self.indexes.definition(id).filter(|_| vectors.len() > 0);
@@ -522,7 +537,7 @@ impl PostingsBuffer {
             } else {
                 &strict
             };
-            let changed = match vectors.apply(
+            changes.entries = match vectors.apply(
                 id,
                 (table, index, options),
                 context,
@@ -537,23 +552,20 @@ impl PostingsBuffer {
                 }
                 changed => changed?,
             };
-            entries.insert(id, changed);
         }
-        Ok(entries)
+        Ok(())
     }
 
-    /// Writes everything, in key order.
+    /// Writes everything, in key order. It must have [changed the lists](Self::change_lists).
     pub fn write(
         &mut self,
         context: &impl FlushHost,
-        reader: &Reader,
         write: &mut WriteEntry<'_>,
     ) -> Result<(), StorageError> {
-        let mut vectors = self.vector_entries(context, reader)?;
         for (id, mark) in &self.marks {
             write(&Mark::key(*id), mark.as_ref().map(Mark::encode).as_deref())?;
         }
-        for (id, changes) in std::mem::take(&mut self.changes) {
+        for (id, mut changes) in std::mem::take(&mut self.changes) {
             let filters = &self.catalog.vectors.filters;
             self.announced.push(filters.announce_change(id));
             let mut counted = |key: &[u8], value: Option<&[u8]>| {
@@ -564,8 +576,9 @@ impl PostingsBuffer {
                 } += 1;
                 write(key, value)
             };
+            let entries = std::mem::take(&mut changes.entries);
             changes.write(id, context, &mut counted)?;
-            for (key, value) in vectors.remove(&id).unwrap_or_default() {
+            for (key, value) in entries {
                 counted(&key, value.as_deref())?;
             }
         }

@@ -494,7 +494,7 @@ impl OpenList {
 }
 
 impl Writer {
-    /// Begins; `older` must be the newest state, and no other batch may come between.
+    /// Begins; `older` must be the newest state, and no other batch may change its cut lists meanwhile.
     #[inline]
     pub fn new(ingest: Box<dyn Ingest>, older: Reader) -> Self {
         Self {
@@ -502,6 +502,13 @@ impl Writer {
             older,
             open: None,
         }
+    }
+
+    /// Reads the cut lists of all later keys from a newer state. None of those keys may share a list with an earlier one.
+    pub fn set_older(&mut self, older: Reader) -> Result<(), StorageError> {
+        self.close_list()?;
+        self.older = older;
+        Ok(())
     }
 
     /// Sets the value of a key. Keys must ascend.

@@ -13,8 +13,8 @@
 //! each job locks everything.
 //!
 //! Three things are shared by jobs with different tokens. The largest assigned write time and the position of the local store's
-//! log are merged by maximum. Changes of index marks are merged at the end of a job. A vector index locks its whole space,
-//! and [`offload`] threads share the work on its lists.
+//! log are merged by maximum. Changes of index marks are merged at the end of a job. The lists of a vector index mix all
+//! tokens, so a flush locks them for its last step and reads them from a new snapshot; [`offload`] threads share that work.
 //!
 //! What is merged goes into the ingest at once, row by row, and a large row part by part, so a merge holds little in memory,
 //! whatever the size of rows and memtables.
@@ -57,7 +57,7 @@ pub(crate) use received_files::{FileEntries, ReceivedFiles};
 use std::sync::{Arc, OnceLock};
 
 use backend::Engine;
-use cql_types::WriteTime;
+use cql_types::{Space, WriteTime};
 use node_env::{BackgroundBudget, InjectedBugs, MemoryBudget, NodeClock};
 use parking_lot::Mutex;
 
@@ -189,4 +189,9 @@ pub(crate) enum Step {
 /// A job in progress.
 pub(crate) trait FlushJob: Send {
     fn step(&mut self, context: &mut FlushContext) -> Result<Step, StorageError>;
+
+    /// The spaces whose vector lists its next step changes. A job that has locked those spaces whole need not name them.
+    fn list_spaces(&self) -> Vec<Space> {
+        Vec::new()
+    }
 }

@@ -59,8 +59,8 @@ impl VectorChanges {
         bytes
     }
 
-    /// All that changes in the index, in key order. Both readers have the engine as it was before the merge; `lists` fails
-    /// for lost entries.
+    /// All that changes in the index, in key order. Both readers have all other merges that changed its lists, and not this
+    /// one; `lists` fails for lost entries.
     pub(super) fn apply(
         self,
         id: IndexId,

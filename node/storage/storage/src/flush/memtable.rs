@@ -81,12 +81,16 @@ impl MemtableFlush {
         }
     }
 
-    fn with_sink(memtable: Arc<Memtable>, sink: Sink, context: &FlushContext) -> Self {
+    fn with_sink(memtable: Arc<Memtable>, mut sink: Sink, context: &FlushContext) -> Self {
         // A system table is written again from memory after a loss, but its tombstones are not. So no row may be left under one.
         let shadowing = match memtable.origin() {
             Origin::Log(log) if log.shard == LogId::LOCAL => WorkBudget::UNLIMITED,
             Origin::Log(_) | Origin::Replay | Origin::Import => WorkBudget::SHADOW,
         };
+        if matches!(memtable.origin(), Origin::Log(_)) {
+            // All shards may flush at once and leave nothing to borrow, which must not send an index back to its build.
+            sink.postings.vector_allowance_bytes = memtable.bytes();
+        }
         Self {
             memtable,
             rules: context.catalogs.spaces.rules(),
@@ -330,5 +334,12 @@ impl FlushJob for MemtableFlush {
             Stage::Last => return self.finish(context),
         }
         Ok(Step::More)
+    }
+
+    fn list_spaces(&self) -> Vec<Space> {
+        match self.stage {
+            Stage::Last => self.sink.postings.list_spaces().collect(),
+            Stage::Start | Stage::Rows | Stage::Partition(_) => Vec::new(),
+        }
     }
 }

@@ -3,6 +3,8 @@
 //! A job asks once, for all that it writes, and waits only for the earlier requests that overlap its own. So conflicting
 //! jobs run in the order of their requests, and the oldest request never waits, which rules out a deadlock.
 //!
+//! The lists of vector indexes have a second set of locks. Their holder waits for nothing, so they add no deadlock.
+//!
 //! A flush locks the exact tokens of its memtable. Shards own different tokens however a table is divided among them, so
 //! their flushes overlap only after a tablet has moved. Comparing two sets skips the stretches that only one of them has.
 

@@ -550,16 +550,20 @@ impl Sink {
     /// Installs everything: atomic, durable, visible. Without an entry there is nothing to install.
     pub(crate) fn finish(&mut self, context: &FlushContext) -> Result<(), StorageError> {
         self.pass_hidden(None)?;
+        if self.postings.list_spaces().next().is_some() {
+            self.renew_snapshot(context)?;
+        }
         let none = PostingsBuffer::new(&context.catalogs.indexes, context.bugs);
         let mut postings = std::mem::replace(&mut self.postings, none);
         if injected_bug!(context.bugs, PostingsInSecondIngest) {
             self.install(context)?;
         }
+        // It comes before the marks are merged, since damage changes one.
+        postings.change_lists(context, &self.reader)?;
         // Marks are read, written and installed in this one step, so a simulation never waits here.
         let _marks = postings.changes_marks().then(|| context.marks.lock());
         postings.merge_concurrent_marks();
-        let reader = self.reader.clone();
-        postings.write(context, &reader, &mut |key, value| self.write(key, value))?;
+        postings.write(context, &mut |key, value| self.write(key, value))?;
         for (key, value) in std::mem::take(&mut self.last) {
             self.write(&key, value.as_deref())?;
         }
@@ -568,6 +572,16 @@ impl Sink {
         postings.installed(context);
         std::mem::take(&mut self.stats).count(&context.counters);
         Ok(())
+    }
+
+    /// Other flushes may have changed the lists of a vector index since this one began, and moved the members of any token.
+    fn renew_snapshot(&mut self, context: &FlushContext) -> Result<(), StorageError> {
+        self.stored = SinceLoss::new(&context.engine, &context.catalogs.spaces, context.bugs);
+        self.reader = self.stored.reader();
+        match &mut self.writer {
+            Some(writer) => writer.set_older(self.reader.clone()),
+            None => Ok(()),
+        }
     }
 
     fn install(&mut self, context: &FlushContext) -> Result<(), StorageError> {

@@ -97,6 +97,8 @@ counters! {
         index_build_parallel_rows: Counter = "messina_index_build_parallel_rows_total",
         /// Stored vectors left out of an index because they cannot be ranked: NaN, infinite, or zero under cosine.
         vectors_skipped: Counter = "messina_vector_skipped_total",
+        /// CPU time of flush workers while a flush had the lock of the lists of a vector index.
+        list_lock_micros: Counter = "messina_vector_lock_microseconds_total",
         /// Compaction steps.
         compactions: Counter = "messina_compaction_steps_total",
         /// Compaction steps that failed and were retried.

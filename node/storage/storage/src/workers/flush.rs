@@ -62,6 +62,8 @@ pub(super) struct Shared {
     /// Whose turn it is among equally busy workers.
     turn: AtomicUsize,
     pub(super) locks: RangeLocks,
+    /// A whole space stands for the lists of its vector indexes.
+    pub(super) list_locks: RangeLocks,
     pub(super) tombstone_gc: Arc<TombstoneGc>,
     pub(super) index_builder: Arc<IndexBuilder>,
     /// The disk space that the running jobs count on.
@@ -173,6 +175,7 @@ impl FlushWorkers {
             of_node: worker(shards, priority),
             turn: AtomicUsize::new(0),
             locks: RangeLocks::default(),
+            list_locks: RangeLocks::default(),
             disk_bytes: AtomicU64::new(0),
             is_stopping: AtomicBool::new(false),
             admission: Mutex::new(()),

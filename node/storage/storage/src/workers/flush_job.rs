@@ -19,7 +19,7 @@ use crate::flush::{FlushContext, FlushJob};
 use crate::garbage::tombstone_gc::{GcJob, GcPlan, TombstoneGc};
 use crate::index_build::{IndexBuilder, SliceJob, SlicePlan};
 use crate::layout::key::{FRONT, SpaceToken, parse_space_token};
-use crate::memtable::Memtable;
+use crate::memtable::{Memtable, Origin};
 use crate::space::SpaceRange;
 
 /// Work that has not begun. It takes its snapshot and its rules only when it has its lock.
@@ -66,7 +66,11 @@ impl Job {
             Self::TombstoneGc(_, plan) => plan.lock_set(),
             Self::IndexSlice(_, plan) => plan.lock_set(),
         };
-        // The lists of a vector index mix all tokens. An index that nobody has described yet may be one.
+        // The flush of a shard locks the lists of a vector index only when it has merged its rows.
+        if matches!(self, Self::Flush(memtable) if matches!(memtable.origin(), Origin::Log(_))) {
+            return set;
+        }
+        // Those lists mix all tokens. An index that nobody has described yet may be one.
         let indexes = context.catalogs.indexes.load();
         let may_have_lists = indexes.marks().keys().copied().chain(indexes.defined());
         let spaces = may_have_lists.filter(|id| match indexes.definition(*id) {

@@ -12,10 +12,11 @@ use super::flush_job::Job;
 use crate::error::StorageError;
 use crate::flush::completion::Completion;
 use crate::flush::dictionaries::train_next;
-use crate::flush::range_locks::RangeLock;
+use crate::flush::range_locks::{LockSet, RangeLock};
 use crate::flush::{FlushContext, FlushJob, Step};
 use crate::garbage::tombstone_gc::TombstoneGc;
 use crate::scheduling::cpu_priority::Urgency;
+use crate::space::SpaceRange;
 
 /// How often an index build looks whether a full disk has space again.
 const DISK_WAIT: Duration = Duration::from_secs(1);
@@ -37,8 +38,20 @@ struct Waiting {
 struct Running {
     job: Box<dyn FlushJob>,
     lock: RangeLock,
+    /// The lock of the vector lists that its next step changes.
+    lists: Option<RangeLock>,
     done: Option<Completion>,
     disk_bytes: u64,
+}
+
+impl Running {
+    fn may_step(&self) -> bool {
+        self.lists.as_ref().is_none_or(RangeLock::is_granted)
+    }
+
+    fn is_awaited(&self) -> bool {
+        self.lock.is_awaited() || self.lists.as_ref().is_some_and(RangeLock::is_awaited)
+    }
 }
 
 /// The body of a flush worker.
@@ -86,12 +99,22 @@ impl FlushLoop {
         (body, waker)
     }
 
-    fn lock_for(&self, job: &Job) -> RangeLock {
+    fn waker(&self) -> &Waker {
         let Some(waker) = self.waker.get() else {
             unreachable!("a flush worker took a job before it had a waker");
         };
+        waker
+    }
+
+    fn lock_for(&self, job: &Job) -> RangeLock {
         let set = job.lock_set(&self.context);
-        self.shared.locks.request(set, waker)
+        self.shared.locks.request(set, self.waker())
+    }
+
+    fn list_lock_for(&self, job: &dyn FlushJob) -> Option<RangeLock> {
+        let spaces = Some(job.list_spaces()).filter(|spaces| !spaces.is_empty())?;
+        let set = LockSet::of_ranges(spaces.into_iter().map(SpaceRange::whole));
+        Some(self.shared.list_locks.request(set, self.waker()))
     }
 
     fn request(&mut self, job: Job, done: Option<Completion>) {
@@ -123,6 +146,7 @@ impl FlushLoop {
             disk_bytes: job.disk_bytes().unwrap_or(0),
             job: job.begin(&self.context),
             lock,
+            lists: None,
             done,
         });
         self.job_age = Stopwatch::start();
@@ -231,7 +255,7 @@ impl FlushLoop {
         drop(queue);
         match phase {
             Phase::Stopping => priority.raise(Urgency::BEHIND),
-            Phase::Running if running.lock.is_awaited() => priority.raise(Urgency::HIGH),
+            Phase::Running if running.is_awaited() => priority.raise(Urgency::HIGH),
             Phase::Running if self.waiting.is_empty() => priority.raise(queued),
             Phase::Running => priority.raise(queued.max(Urgency::LOW)),
         }
@@ -252,15 +276,35 @@ impl FlushLoop {
         }
     }
 
+    fn step(&mut self, mut running: Running) {
+        let background = &self.context.background;
+        let watch = running.lists.is_some().then(|| background.cpu_watch());
+        let stepped = running.job.step(&mut self.context);
+        if let Some(watch) = watch {
+            let micros = u64::try_from(watch.cpu_time().as_micros()).unwrap_or(u64::MAX);
+            self.context.counters.list_lock_micros.add(micros);
+        }
+        match stepped {
+            Ok(Step::More) => {
+                running.lists = self.list_lock_for(&*running.job);
+                self.running.push_front(running);
+            }
+            Ok(Step::Finished) => self.finish(running, Ok(())),
+            Err(error) => self.finish(running, Err(error)),
+        }
+    }
+
     fn finish(&mut self, running: Running, result: Result<(), StorageError>) {
         let Running {
             job,
             lock,
+            lists,
             done,
             disk_bytes,
         } = running;
         // An ingest that failed must be gone before the next job has the lock.
         drop(job);
+        drop(lists);
         drop(lock);
         self.shared
             .disk_bytes
@@ -302,11 +346,11 @@ impl Loop for FlushLoop {
         let has_trained = phase == Phase::Running && self.running.is_empty() && self.train();
         self.begin_jobs(phase);
         match (self.running.pop_front(), phase) {
-            (Some(mut running), _) => match running.job.step(&mut self.context) {
-                Ok(Step::More) => self.running.push_front(running),
-                Ok(Step::Finished) => self.finish(running, Ok(())),
-                Err(error) => self.finish(running, Err(error)),
-            },
+            (Some(running), _) if running.may_step() => self.step(running),
+            (Some(running), _) => {
+                self.running.push_front(running);
+                return LoopPoll::Idle;
+            }
             (None, Phase::Running) if has_trained => {}
             (None, _) if self.may_take_background(phase) => return self.poll_background(),
             (None, Phase::Stopping) if self.waiting.is_empty() => return LoopPoll::Done,

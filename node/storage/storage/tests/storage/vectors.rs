@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backend_memory::{Fault, Operation};
+use backend_memory::{EngineKind, Fault, Operation};
 use cql_mutation::{
     CellRef, Deletion, Mutation, Nearest, Neighbour, Operator, PartitionUpdateBuilder, Partitions,
     Predicate, Ranking, ReadCommand, RowBuilder, Statics,
@@ -20,6 +20,7 @@ use rstest::rstest;
 
 use crate::index_model::{alter, await_builds, postings};
 use crate::indexed_table::{clustering, comparison, int, key, number, read_all};
+use crate::injected_bugs::both;
 use crate::world::{Instance, SPACE, World, as_shard, shard_of};
 
 /// Scans all lists and trusts no code, so that every difference from a scan is a fault.
@@ -578,6 +579,62 @@ fn deleted_rows_widen_a_search_until_it_has_its_limit() {
         assert!(run.recall(None).await.0 >= 0.95);
         run.rest().await;
         assert_eq!((run.members().len(), run.entries(CENTROID).len()), (12, 1));
+    });
+}
+
+/// Each round overwrites the rows of the one before, and adds as many. All its flushes begin with the same lists.
+#[test]
+fn shards_flush_side_by_side_and_keep_the_lists_whole() {
+    const ROWS: u64 = 1_500;
+    run(async {
+        let mut world = World::on(EngineKind::Sstable, 1);
+        world.memtable_bytes = 64 << 20;
+        let mut run = Run::new(world, Similarity::Cosine, EXHAUSTIVE, 3).await;
+        for round in 1..=3 {
+            for row in 0..round * ROWS {
+                let vector = run.vector((row + round) % TOPICS, DIMENSION);
+                run.put((row, 0), 0, &vector).await;
+            }
+            let counters = run.instance.storage.counters();
+            let waits = counters.lock_waits.get();
+            let flush = |shard: usize| run.instance.shards[shard].flush();
+            let ((first, second), third) = both(both(flush(0), flush(1)), flush(2)).await;
+            first.and(second).and(third).unwrap();
+            assert_eq!(counters.lock_waits.get(), waits);
+            assert_eq!(counters.index_build_rows.get(), 0);
+            assert_eq!(run.members().len() as u64, round * ROWS);
+        }
+        run.world.cut_power(Some(run.instance));
+        run.instance = run.world.boot(3).await.unwrap();
+        let vector = run.vector(0, DIMENSION);
+        let command = run.search("v", vector, 100);
+        for shard in 0..3 {
+            let [found, expected] = run.both(shard, &command).await;
+            assert_eq!((found.len(), found), (100, expected));
+        }
+    });
+}
+
+/// One write has more bytes of vectors than the memory for postings, and there is none to borrow.
+#[test]
+fn the_vectors_of_a_memtable_send_no_index_back_to_its_build() {
+    const ROWS: u64 = 120;
+    run(async {
+        let mut world = World::new(1);
+        world.memtable_bytes = 64 << 10;
+        let mut run = Run::new(world, Similarity::Cosine, EXHAUSTIVE, 1).await;
+        let (table, time) = (Arc::clone(&run.instance.table), run.deletion().timestamp);
+        let mut update = PartitionUpdateBuilder::new();
+        for row in 0..ROWS {
+            let (mut cells, vector) = (RowBuilder::new(), run.vector(row % TOPICS, DIMENSION));
+            cells.set(number(&table, "v"), time, &vector);
+            update.row(clustering(&table, row, 0), cells.take());
+        }
+        run.apply(1, &mut update).await;
+        run.flush().await;
+        await_builds(&run.instance).await;
+        assert_eq!(run.instance.storage.counters().index_build_rows.get(), 0);
+        assert_eq!(run.members().len() as u64, ROWS);
     });
 }
 
