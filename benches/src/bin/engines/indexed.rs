@@ -83,11 +83,11 @@ fn measure(setup: &Setup, case: &Case) -> BenchResult<[String; 4]> {
     server.connection.query(case.definition)?;
     // The writes must not meet the build.
     server.settle()?;
-    let (total_before, serial_before) = cpu_seconds(&server, case)?;
+    let (total_before, serial_before) = cpu_seconds(&server)?;
     let writes = keys + keys / 2;
     write(&mut server.connection, case, keys, writes)?;
     server.settle()?;
-    let (total, serial) = cpu_seconds(&server, case)?;
+    let (total, serial) = cpu_seconds(&server)?;
     let (total, serial) = (total - total_before, serial - serial_before);
     Ok([
         case.name.to_owned(),
@@ -97,13 +97,16 @@ fn measure(setup: &Setup, case: &Case) -> BenchResult<[String; 4]> {
     ])
 }
 
-/// The CPU time of all threads so far, and that of the serial ones.
-fn cpu_seconds(server: &Server, case: &Case) -> BenchResult<(f64, f64)> {
-    let (mut total, mut serial) = (0.0, 0.0);
+/// The CPU time of all threads so far, and its serial part.
+fn cpu_seconds(server: &Server) -> BenchResult<(f64, f64)> {
+    // One flush worker at a time has this lock. With few cores it also does tasks that offload threads could take.
+    let locked_micros = server
+        .node
+        .metric("messina_vector_lock_microseconds_total")?;
+    let (mut total, mut serial) = (0.0, locked_micros / 1e6);
     for (name, seconds) in thread_times(server.node.usage())? {
         total += seconds;
-        // Each shard has a flush worker, but the lock of a vector index lets only one of them work at a time.
-        if is_serial(&name, SHARDS) || (case.has_vectors && name.starts_with("flush-")) {
+        if is_serial(&name, SHARDS) {
             serial += seconds;
         }
     }
