@@ -21,15 +21,18 @@ const LONG_BLOCK_BYTES: usize = 512 << 10;
 /// The processor's cache lines have so many bytes.
 const LINE_BYTES: usize = 64;
 
-/// A scan loads so many bytes of a block ahead. The processor follows a longer block by itself.
-const TOUCHED_BYTES_MAX: usize = 8 << 10;
+/// The longest block of the usual size, with its restart points. A longer one mostly has a single long value, which a
+/// reader of other columns skips.
+const TOUCHED_BYTES_MAX: usize = (4 << 10) + 512;
 
 /// Loads the cache lines of a block, so that their misses overlap. A walk over its entries and their cells would wait for
-/// one after the other, because each length says where the next one lies.
-fn touch(block: &[u8]) {
+/// one after the other, because each length says where the next one lies. Returns the union of the bits that it has loaded.
+fn touch(block: &[u8]) -> u8 {
+    if block.len() > TOUCHED_BYTES_MAX {
+        return 0;
+    }
     let (lines, _) = block.as_chunks::<LINE_BYTES>();
-    let lines = lines.iter().take(TOUCHED_BYTES_MAX / LINE_BYTES);
-    std::hint::black_box(lines.fold(0_u8, |all, [first, ..]| all | first));
+    lines.iter().fold(0_u8, |all, [first, ..]| all | first)
 }
 
 /// A position in an SSTable, which may change direction.
@@ -240,7 +243,7 @@ impl Cursor {
         let block = self.read(&position, sought)?;
         // A compaction has just decoded its block.
         if !self.is_sequential {
-            touch(&block);
+            std::hint::black_box(touch(&block));
         }
         let loaded = self.spare.load(block).and_then(|()| match direction {
             Direction::Forward => Ok(()),
@@ -345,5 +348,16 @@ impl Cursor {
     #[cfg(test)]
     pub(crate) fn bytes_read(&self) -> u64 {
         self.read_ahead.bytes_read
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scan_does_not_load_a_long_value_ahead() {
+        assert_eq!(touch(&[1; 4_200]), 1);
+        assert_eq!(touch(&[1; 6_000]), 0);
     }
 }
