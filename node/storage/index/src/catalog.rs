@@ -107,6 +107,12 @@ impl Indexes {
         self.marks_of(space).next().is_some()
     }
 
+    /// Whether the table of a space has a vector index.
+    pub fn has_vector_index(&self, space: Space) -> bool {
+        self.table(space)
+            .is_some_and(|table| attached(table).any(|index| index.vector().is_some()))
+    }
+
     /// Whether a rebuild of the index was requested and has not begun.
     pub fn must_rebuild(&self, id: IndexId) -> bool {
         self.rebuilds.contains(&id)
@@ -175,7 +181,7 @@ pub struct IndexCatalog {
     pub buffer_bytes: usize,
     /// The part of those bytes that each merge has for its postings.
     pub(crate) share_bytes: usize,
-    /// The further shares that a large merge may borrow. All merges together thus take at most about twice `buffer_bytes`.
+    /// The further shares that a large merge may borrow. All shares together are about twice `buffer_bytes`.
     pub(crate) spare_shares: Arc<Semaphore>,
     /// The cache of the vector indexes.
     pub vectors: VectorCache,

@@ -175,8 +175,8 @@ pub struct PostingsBuffer {
     space: (Space, Option<Arc<Table>>),
     put_bytes: usize,
     deleted_bytes: usize,
-    /// So many more bytes of changed vectors count towards neither.
-    pub vector_allowance_bytes: usize,
+    /// What its puts may take beside its shares. Its deletes may take half as much.
+    pub allowance_bytes: usize,
     /// Shares of the memory for postings, beside its own.
     borrowed: Vec<OwnedSemaphorePermit>,
     /// They last until its postings are installed, or it has failed.
@@ -202,7 +202,7 @@ impl PostingsBuffer {
             space: (Space::STORE, None),
             put_bytes: 0,
             deleted_bytes: 0,
-            vector_allowance_bytes: 0,
+            allowance_bytes: 0,
             borrowed: Vec::new(),
             announced: Vec::new(),
             counts: (0, 0),
@@ -345,7 +345,7 @@ impl PostingsBuffer {
     }
 
     fn bytes_max(&self) -> usize {
-        self.catalog.share_bytes * (1 + self.borrowed.len())
+        self.catalog.share_bytes * (1 + self.borrowed.len()) + self.allowance_bytes
     }
 
     /// Takes the shares that it needs, as far as other merges have left any.
@@ -435,7 +435,7 @@ impl PostingsBuffer {
         let mut push = |mut posting: Posting<'_>, is_put: bool| {
             if index.vector().is_some() && posting.term == VECTOR_TERM {
                 let position = &row.position().concat();
-                let bytes = match (
+                return match (
                     Member::of(&StoredPosting { posting, position }),
                     self.newer.vector(),
                 ) {
@@ -445,9 +445,6 @@ impl PostingsBuffer {
                     (Some(member), _) => changes.vectors.delete(member.posting_key(id)),
                     (None, _) => unreachable!("the path of {posting:?} is no digest"),
                 };
-                let allowed = bytes.min(self.vector_allowance_bytes);
-                self.vector_allowance_bytes -= allowed;
-                return bytes - allowed;
             }
             if injected_bug!(self.bugs, PostingWithoutPath) {
                 posting.path = &[];

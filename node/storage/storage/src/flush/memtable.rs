@@ -87,9 +87,12 @@ impl MemtableFlush {
             Origin::Log(log) if log.shard == LogId::LOCAL => WorkBudget::UNLIMITED,
             Origin::Log(_) | Origin::Replay | Origin::Import => WorkBudget::SHADOW,
         };
-        if matches!(memtable.origin(), Origin::Log(_)) {
-            // All shards may flush at once and leave nothing to borrow, which must not send an index back to its build.
-            sink.postings.vector_allowance_bytes = memtable.bytes();
+        let has_vector_index = |space: Space| sink.postings.indexes.has_vector_index(space);
+        if matches!(memtable.origin(), Origin::Log(_))
+            && memtable.usage_by_space().into_keys().any(has_vector_index)
+        {
+            // All shards may wait for the lists at once and leave nothing to borrow, which must send no index back to its build.
+            sink.postings.allowance_bytes = memtable.bytes();
         }
         Self {
             memtable,

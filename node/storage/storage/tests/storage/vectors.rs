@@ -615,26 +615,35 @@ fn shards_flush_side_by_side_and_keep_the_lists_whole() {
     });
 }
 
-/// One write has more bytes of vectors than the memory for postings, and there is none to borrow.
-#[test]
-fn the_vectors_of_a_memtable_send_no_index_back_to_its_build() {
-    const ROWS: u64 = 120;
+/// One write has more bytes of vectors, or of other postings, than the memory for postings, and there is none to borrow.
+#[rstest]
+#[case::vectors(120, 0)]
+#[case::other_postings(10, 800)]
+fn a_memtable_with_vectors_sends_no_index_back_to_its_build(
+    #[case] vectors: u64,
+    #[case] tags: u64,
+) {
     run(async {
         let mut world = World::new(1);
         world.memtable_bytes = 64 << 10;
         let mut run = Run::new(world, Similarity::Cosine, EXHAUSTIVE, 1).await;
         let (table, time) = (Arc::clone(&run.instance.table), run.deletion().timestamp);
         let mut update = PartitionUpdateBuilder::new();
-        for row in 0..ROWS {
-            let (mut cells, vector) = (RowBuilder::new(), run.vector(row % TOPICS, DIMENSION));
-            cells.set(number(&table, "v"), time, &vector);
+        for row in 0..vectors + tags {
+            let (column, value) = if row < vectors {
+                ("v", run.vector(row % TOPICS, DIMENSION))
+            } else {
+                ("tag", int(row).to_vec())
+            };
+            let mut cells = RowBuilder::new();
+            cells.set(number(&table, column), time, &value);
             update.row(clustering(&table, row, 0), cells.take());
         }
         run.apply(1, &mut update).await;
         run.flush().await;
         await_builds(&run.instance).await;
         assert_eq!(run.instance.storage.counters().index_build_rows.get(), 0);
-        assert_eq!(run.members().len() as u64, ROWS);
+        assert_eq!(run.members().len() as u64, vectors);
     });
 }
 
