@@ -17,6 +17,8 @@ pub(super) struct PartitionState<'c> {
     pub(super) key: Cow<'c, PartitionKey>,
     pub(super) token: Token,
     pub(super) slices: Cow<'c, [Slice]>,
+    /// How many of them come before the last row that was located, in reading order.
+    pub(super) passed_slices: usize,
     pub(super) deletion: Option<Deletion>,
     pub(super) tombstones: RangeTombstoneRuns,
     pub(super) stored_ranges: RangeChunks,
@@ -72,30 +74,68 @@ impl PartitionState<'_> {
         (!self.static_row.is_empty()).then(|| RowRef::trusted(&self.static_row))
     }
 
-    /// Where a row lies relative to the slices.
-    pub(super) fn locate(&self, key: &[u8], order: Order) -> SlicePosition {
-        match order {
-            Order::Forward => {
-                let at = self
-                    .slices
-                    .partition_point(|slice| slice.end.as_bytes() <= key);
-                match self.slices.get(at) {
-                    None => SlicePosition::Behind,
-                    Some(slice) if slice.start.as_bytes() <= key => SlicePosition::Inside,
-                    Some(slice) => SlicePosition::Before(slice.start.clone()),
-                }
+    /// Where the next row lies relative to the slices. Rows come in reading order.
+    pub(super) fn locate(&mut self, key: &[u8], order: Order) -> SlicePosition {
+        self.passed_slices = self.slices_before(key, order);
+        match (self.slice(order), order) {
+            (None, _) => SlicePosition::Behind,
+            (Some(slice), Order::Forward) if key < slice.start.as_bytes() => {
+                SlicePosition::Before(slice.start.clone())
             }
-            Order::Reverse => {
-                let at = self
-                    .slices
-                    .partition_point(|slice| slice.start.as_bytes() <= key);
-                match at.checked_sub(1).and_then(|at| self.slices.get(at)) {
-                    None => SlicePosition::Behind,
-                    Some(slice) if key < slice.end.as_bytes() => SlicePosition::Inside,
-                    Some(slice) => SlicePosition::Before(slice.end.clone()),
-                }
+            (Some(slice), Order::Reverse) if slice.end.as_bytes() <= key => {
+                SlicePosition::Before(slice.end.clone())
             }
+            (Some(_), _) => SlicePosition::Inside,
         }
+    }
+
+    /// The slice in or before which the last row was located.
+    #[inline]
+    pub(super) fn slice(&self, order: Order) -> Option<&Slice> {
+        nth_slice(&self.slices, order, self.passed_slices)
+    }
+
+    /// Whether the next row lies behind the last slice.
+    pub(super) fn is_behind_slices(&self, key: &[u8], order: Order) -> bool {
+        self.slices_before(key, order) == self.slices.len()
+    }
+
+    #[inline]
+    fn slices_before(&self, key: &[u8], order: Order) -> usize {
+        let is_passed = |slice: &Slice| match order {
+            Order::Forward => slice.end.as_bytes() <= key,
+            Order::Reverse => key < slice.start.as_bytes(),
+        };
+        count_passed(&self.slices, order, self.passed_slices, is_passed)
+    }
+}
+
+/// The slice with this number in reading order.
+#[inline]
+fn nth_slice(slices: &[Slice], order: Order, number: usize) -> Option<&Slice> {
+    match order {
+        Order::Forward => slices.get(number),
+        Order::Reverse => slices.get(slices.len().checked_sub(number + 1)?),
+    }
+}
+
+/// How many slices a read has passed, which is at least `known`. A row mostly lies in the slice of the row before it or in
+/// the next one, so those are tried before a bisection.
+#[inline]
+fn count_passed(
+    slices: &[Slice],
+    order: Order,
+    known: usize,
+    is_passed: impl Fn(&Slice) -> bool,
+) -> usize {
+    for number in [known, known + 1] {
+        if nth_slice(slices, order, number).is_none_or(|slice| !is_passed(slice)) {
+            return number;
+        }
+    }
+    match order {
+        Order::Forward => slices.partition_point(is_passed),
+        Order::Reverse => slices.len() - slices.partition_point(|slice| !is_passed(slice)),
     }
 }
 
@@ -175,7 +215,33 @@ fn slices_behind<'s>(slices: &'s [Slice], order: Order, last: &[u8]) -> Cow<'s, 
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
+
+    #[test]
+    fn the_slice_of_the_next_row_takes_no_bisection() {
+        const COUNT: u8 = 50;
+        let slices = Vec::from_iter((0..COUNT).map(|key| Slice::row(&[key])));
+        for order in [Order::Forward, Order::Reverse] {
+            for passed in 0..=COUNT {
+                for known in 0..=passed {
+                    let compared = Cell::new(0);
+                    let is_passed = |slice: &Slice| {
+                        compared.set(compared.get() + 1);
+                        let key = *slice.start.first().unwrap();
+                        match order {
+                            Order::Forward => key < passed,
+                            Order::Reverse => key >= COUNT - passed,
+                        }
+                    };
+                    let found = count_passed(&slices, order, known.into(), is_passed);
+                    assert_eq!(found, usize::from(passed));
+                    assert!(compared.get() <= 2 || passed > known + 1);
+                }
+            }
+        }
+    }
 
     #[test]
     fn the_slices_behind_a_row_are_copied_only_if_it_divides_one() {

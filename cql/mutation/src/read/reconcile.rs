@@ -247,6 +247,7 @@ impl<'c> Reconciler<'c> {
         let last = resume.and_then(|position| position.clustering.as_deref());
         self.current = Some(PartitionState {
             slices: slices_after(self.command, &key, resume),
+            passed_slices: 0,
             key,
             token,
             deletion: head.deletion,
@@ -423,7 +424,7 @@ impl<'c> Reconciler<'c> {
                 Head::Nothing => return Ok(self.close_partition()),
             };
             let key = sources.get(first.index).and_then(RowSource::current);
-            let place = match (&self.current, key) {
+            let place = match (&mut self.current, key) {
                 (Some(current), Some((key, _))) => current.locate(key, self.command.order),
                 _ => SlicePosition::Behind,
             };
@@ -932,16 +933,13 @@ impl<'c> Reconciler<'c> {
         source: &mut S,
         work_end: u64,
     ) -> Result<Option<Progress>, S::Error> {
-        let (Some(current), Some((first, _))) = (&mut self.current, source.current()) else {
+        let Some(current) = &mut self.current else {
             unreachable!("plain rows outside of a partition")
         };
-        let at = current
-            .slices
-            .partition_point(|slice| slice.end.as_bytes() <= first);
         let (page, out) = (&self.command.page, &mut self.out);
         let (start, was_announced) = (out.len(), current.announced);
         current.announce(out);
-        let Some(slice) = current.slices.get(at) else {
+        let Some(slice) = current.slice(self.command.order) else {
             unreachable!("plain rows outside of a slice")
         };
         let plain = PlainSlice {

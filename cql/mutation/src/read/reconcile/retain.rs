@@ -18,7 +18,7 @@ use crate::large::{CellPosition, RowPart, row_of_head};
 use crate::range::{RangeTombstoneRef, RangeTombstoneRuns, RangeTombstones};
 use crate::read::narrow::NarrowedRow;
 use crate::read::next_source::{Head, first_source};
-use crate::read::partition_state::{SlicePosition, slices_up_to};
+use crate::read::partition_state::slices_up_to;
 use crate::read::{
     FirstRanges, Narrowing, Order, PageLimit, PartitionHead, PartitionRows, Position, ReadCommand,
     ReadResult, ReplicaRows, RowName, RowSource, SourceEnd,
@@ -301,9 +301,10 @@ impl<'c> Reconciler<'c> {
         match (end, order) {
             (Some(end), Order::Forward) => first > *end,
             (Some(end), Order::Reverse) => first < *end,
-            (None, _) => self.current.as_ref().is_none_or(|current| {
-                matches!(current.locate(&first, order), SlicePosition::Behind)
-            }),
+            (None, _) => self
+                .current
+                .as_ref()
+                .is_none_or(|current| current.is_behind_slices(&first, order)),
         }
     }
 

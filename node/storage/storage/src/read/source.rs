@@ -138,7 +138,7 @@ impl EngineRows {
 
     fn seek(&mut self, position: &[u8]) -> Result<(), StorageError> {
         self.skipper.iter_mut().for_each(Skipper::end_stretch);
-        let key = self.prefix.row_position(position);
+        let key = self.prefix.row(position);
         self.cursor.seek(&key)?;
         self.find_clustering();
         Ok(())
