@@ -348,3 +348,34 @@ fn generated_ids_ascend_in_a_batch_and_differ_in_all_parts_of_a_page() {
         assert_eq!(BTreeSet::from_iter(ids).len(), 120);
     });
 }
+
+#[test]
+fn the_first_groups_cost_about_their_rows() {
+    run(1, async {
+        let mut machine = Machine::new(1);
+        let (node, mut client) = boot(&mut machine).await;
+        let table = "CREATE TABLE ks.g (pk int, a int, b int, PRIMARY KEY (pk, a, b))";
+        client.query(table).await.unwrap();
+        // Ten groups have 10 rows each, and the next ones 1,000.
+        let group = |b: i32| {
+            if b < 100 {
+                b / 10
+            } else {
+                10 + (b - 100) / 1_000
+            }
+        };
+        let insert = |b| format!("INSERT INTO ks.g (pk, a, b) VALUES (1, {}, {b})", group(b));
+        write(&mut client, (0..6_100).map(insert)).await;
+        let visited = &node.shards[0].replica.store().counters().rows_visited;
+        for (limit, rows_max) in [(4, 1_000), (11, 20_000), (16, 20_000)] {
+            let before = visited.get();
+            let select = format!("SELECT count(*) FROM ks.g WHERE pk = 1 GROUP BY a LIMIT {limit}");
+            let response = client.query_with(&select, &paged(5_000)).await.unwrap();
+            let rows = |group| if group < 10 { 10_i64 } else { 1_000 };
+            let counts = (0..limit).map(|group| vec![Some(rows(group).to_be_bytes().to_vec())]);
+            assert_eq!(response.cells(), Vec::from_iter(counts));
+            let cost = visited.get() - before;
+            assert!(cost < rows_max, "{cost} rows for {limit} groups");
+        }
+    });
+}

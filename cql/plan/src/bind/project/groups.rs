@@ -86,6 +86,25 @@ impl Groups {
         }
     }
 
+    /// How many groups fill the page; `None` if that does not end the read, or if rows must not be added twice.
+    #[must_use]
+    pub fn limit(&self, plan: &ReadPlan) -> Option<u64> {
+        let projection = &plan.projection;
+        (projection.grouping.is_some() && !projection.has_calls() && plan.ordered_across.is_none())
+            .then_some(self.limits.all.min(self.limits.page))
+    }
+
+    /// Copies a page that has taken no row yet.
+    #[must_use]
+    pub fn clone_empty(&self) -> Self {
+        debug_assert!(self.open.is_none() && self.closed.is_empty());
+        Self {
+            partition: self.partition.clone(),
+            left_in_partition: self.left_in_partition,
+            ..Self::new(self.limits, None)
+        }
+    }
+
     /// Takes the next rows, as many as the page has room for.
     ///
     /// # Errors

@@ -24,6 +24,18 @@ use crate::stats::Recorder;
 /// passed none. Less than that is not worth a request for each tablet.
 const FIRST_PAGE_VISITS: u64 = 10_000;
 
+/// A statement that wants few groups first reads so many rows for each.
+const ROWS_PER_GROUP: u64 = 32;
+
+/// If those are too few, it begins again with so many times as many. Going on behind them would divide a partition that a
+/// whole page reads at one moment.
+const SHORT_PAGE_GROWTH: u64 = 8;
+
+/// The rows of a short first page, or those of a whole one if that is not much longer.
+const fn first_page_rows(rows: u64, whole: u64) -> u64 {
+    if rows <= whole / 4 { rows } else { whole }
+}
+
 /// The pages of an aggregate, and the response that they become.
 pub(super) struct Aggregation {
     coordinator: Rc<Coordinator>,
@@ -125,7 +137,15 @@ impl Aggregation {
         if parallel.is_some() {
             self.command.page.visits = FIRST_PAGE_VISITS;
         }
+        let whole = self.command.page.rows;
+        if let Some(limit) = groups.limit(&self.reply.select.plan) {
+            // Only a row of the next group ends the last one.
+            let rows = limit.saturating_add(1).saturating_mul(ROWS_PER_GROUP);
+            self.command.page.rows = first_page_rows(rows, whole);
+        }
         loop {
+            let asked = self.command.page.rows;
+            let empty = (asked < whole).then(|| Box::new(groups.clone_empty()));
             let reading = self.reply.read(&self.coordinator, &state, &self.command);
             drop(state);
             let page = match reading {
@@ -151,9 +171,14 @@ impl Aggregation {
                 self.reply.context.advance(rows);
                 yield_now().await;
             }
-            self.command.resume = groups.resume_position(page.more.take());
-            if self.command.resume.is_none() {
+            let Some(resume) = groups.resume_position(page.more.take()) else {
                 return Ok(Ok(groups));
+            };
+            if let Some(empty) = empty.filter(|_| page_rows >= asked) {
+                (groups, self.summary) = (empty, Summary::default());
+                self.command.page.rows = first_page_rows(asked * SHORT_PAGE_GROWTH, whole);
+            } else {
+                (self.command.resume, self.command.page.rows) = (Some(resume), whole);
             }
             if let Some(aggregates) = parallel.take() {
                 let first_page = (page_rows, page.stats);
