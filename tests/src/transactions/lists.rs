@@ -25,6 +25,9 @@ const ROWS: [(usize, i32, i32); 6] = [
 ];
 const LISTS: usize = ROWS.len();
 
+/// The lists that share a partition.
+const NEIGHBORS: [usize; 2] = [0, 1];
+
 type Read = (Key, Vec<Value>);
 
 pub(super) struct Lists {
@@ -51,6 +54,7 @@ impl Lists {
         let (reads, writes, mut several) = (some(1), some(1), some(2));
         let (one, has_condition) = (&writes[..1], rng.one_in(3));
         match rng.below(16) {
+            1 if has_condition => _ = self.transact(client, &NEIGHBORS, &[], false).await,
             0 | 1 => _ = self.transact(client, &several, &[], false).await,
             2..=6 => _ = self.transact(client, &reads, &writes, has_condition).await,
             7 => _ = self.transact(client, one, one, has_condition).await,
@@ -145,6 +149,7 @@ impl Lists {
         });
         let kind = match (reads, writes) {
             ([], _) => "write-only transactions",
+            (_, []) if reads == NEIGHBORS => "reads of one partition",
             (_, []) => "read-only transactions",
             _ if has_condition => "conditional transactions",
             _ => "read-write transactions",

@@ -76,6 +76,13 @@ fn check_read_bytes(bytes: usize) -> Result<(), Interrupted> {
     Ok(())
 }
 
+/// Whether a read must be repeated, because cells that have decided it may have expired by `now`.
+fn is_stale(read: &ReadCommand, rows: &ReadResult, now: Seconds, is_first: bool) -> bool {
+    // Only its leader knows when such cells expire, and it checks them against the time of its own tablet.
+    let is_unknown = is_first && hides_cells(read);
+    read.now < now && (is_unknown || rows.next_expiry(Seconds::MIN) <= now)
+}
+
 impl Transaction {
     /// The random half of the ID of this attempt.
     #[must_use]
@@ -98,6 +105,7 @@ impl Transaction {
                 context,
                 timeout,
                 queue_max: None,
+                confirms: false,
                 accesses: Vec::new(),
                 bytes_left: Cell::new(READ_BYTES_MAX),
                 time: Cell::new(WriteTime::MIN),
@@ -138,6 +146,47 @@ impl Transaction {
         self.lock_with_expired(locks, locks.reads.len()).await
     }
 
+    /// As [`Self::lock`], for an attempt that locks nothing else unless it writes. If it only reads one partition,
+    /// the leader confirms the rows in the same round trip, and nothing is left to commit.
+    ///
+    /// # Errors
+    /// The attempt must end with the error.
+    ///
+    /// # Cancel safety
+    /// Safe; the locks end with the request's timeout.
+    pub async fn lock_or_confirm(
+        &mut self,
+        locks: &LockSet,
+    ) -> Result<Vec<ReadResult>, Interrupted> {
+        let client = &self.requests.resolver.client;
+        if self.held.is_empty()
+            && locks.only_reads_one_partition()
+            && client.state().feature_enabled(ClusterFeature::DataFormat6)
+            && let Some(results) = Box::pin(self.read_confirmed(locks)).await?
+        {
+            return Ok(results);
+        }
+        self.lock(locks).await
+    }
+
+    /// Returns `None` if cells have just expired, because only the holder of a lock can read again.
+    async fn read_confirmed(
+        &mut self,
+        locks: &LockSet,
+    ) -> Result<Option<Vec<ReadResult>>, Interrupted> {
+        self.requests.confirms = true;
+        let results = self.lock_and_read(locks).await;
+        // The leader has released the lock.
+        self.held.clear();
+        self.requests.accesses.clear();
+        self.requests.bytes_left.set(READ_BYTES_MAX);
+        (self.requests.confirms, self.read_bytes) = (false, 0);
+        let (results, now) = (results?, self.second());
+        let mut reads = locks.reads.iter().zip(&results);
+        let has_expired = reads.any(|((_, read), rows)| is_stale(read, rows, now, true));
+        Ok((!has_expired).then_some(results))
+    }
+
     /// As [`Self::lock`], but the reads behind the first `current` ones keep their second, however early it is.
     /// Views need the cells that have just expired, because their own tablets may still show them.
     ///
@@ -159,9 +208,7 @@ impl Transaction {
                 ..LockSet::default()
             };
             for ((table, read), rows) in locks.reads.iter().zip(&mut results).take(current) {
-                // Only its leader knows when such cells expire, and it checks them against the time of its own tablet.
-                let is_unknown = round == 0 && hides_cells(read);
-                if read.now < now && (is_unknown || rows.next_expiry(Seconds::MIN) <= now) {
+                if is_stale(read, rows, now, round == 0) {
                     self.read_bytes -= rows.byte_count();
                     let later = ReadCommand {
                         now,

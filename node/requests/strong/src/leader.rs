@@ -622,7 +622,7 @@ impl Leader {
         self.unproposed.append(&mut own);
     }
 
-    /// Responds to a failed condition once it is known that no other leader had taken over when it was evaluated.
+    /// Responds to a request that has only read, once it is known that no other leader had taken over by then.
     fn confirm(
         &mut self,
         request: Request,

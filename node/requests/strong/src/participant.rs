@@ -325,6 +325,11 @@ impl Participant {
         }
     }
 
+    /// Releases the lock of a request that has read under it, and returns whether it has lasted until now.
+    pub(crate) fn end_read(&mut self, request: &Request) -> bool {
+        self.locks.release(request.token, self.ticket_of(request))
+    }
+
     /// Takes a change that forgets a commit, if an entry is about to be proposed or a tick has passed.
     pub(crate) fn next_forget(&mut self, has_entry: bool, cx: &Context) -> Option<LoggedChange> {
         let is_due = std::mem::take(&mut self.has_ticked) || has_entry;

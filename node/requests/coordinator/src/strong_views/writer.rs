@@ -46,7 +46,7 @@ impl StrongViewWriter {
         mut evaluate: impl FnMut(Vec<ReadResult>) -> (T, Vec<Mutation>),
     ) -> Result<T, WriteError> {
         let body = async |transaction: &mut Transaction| {
-            let (result, mutations) = evaluate(transaction.lock(locks).await?);
+            let (result, mutations) = evaluate(transaction.lock_or_confirm(locks).await?);
             Ok(Evaluated {
                 result,
                 mutations,

@@ -31,6 +31,18 @@ pub(super) struct Use<'l> {
 }
 
 impl LockSet {
+    /// Whether it reads one partition, and writes none.
+    pub(super) fn only_reads_one_partition(&self) -> bool {
+        let mut keys = self
+            .reads
+            .iter()
+            .map(|(table, read)| (table.id, only_key(read)));
+        self.writes.is_empty()
+            && keys
+                .next()
+                .is_some_and(|first| keys.all(|key| key == first))
+    }
+
     /// Sorts the reads and writes by partition. The writes of each come before its reads.
     pub(super) fn by_partition(&self) -> Vec<Use<'_>> {
         let writes = self

@@ -120,6 +120,8 @@ pub(crate) struct Requests {
     pub(crate) timeout: Duration,
     /// It applies to the locks that are being taken; see [`LockSet::queue_max`](crate::LockSet::queue_max).
     pub(crate) queue_max: Option<NonZeroU8>,
+    /// Whether the lock that is being taken [is the only step](Lock::confirms).
+    pub(crate) confirms: bool,
     /// They are sorted by partition.
     pub(crate) accesses: Vec<Access>,
     /// What the locks that are taken one by one may still read.
@@ -231,6 +233,7 @@ impl Leaders for Requests {
         let step = Step::Lock(Lock {
             mode: access.mode,
             may_wait,
+            confirms: self.confirms,
             queue_max: self.queue_max,
             coordinator: client.state().local.host_id,
             timeout_millis: millis(remaining),

@@ -46,6 +46,7 @@ fn messages(table: &Table, mutation: &Mutation) -> Vec<Vec<u8>> {
     let lock = Lock {
         mode: Mode::Exclusive,
         may_wait: false,
+        confirms: false,
         coordinator: HostId(Uuid::from_u128(9)),
         timeout_millis: 2_000,
         queue_max: std::num::NonZeroU8::new(3),
@@ -53,11 +54,16 @@ fn messages(table: &Table, mutation: &Mutation) -> Vec<Vec<u8>> {
         bytes_max: 4_096,
         reads: [read.clone(), read.clone()].into(),
     };
+    let confirming = Lock {
+        confirms: true,
+        ..lock.clone()
+    };
     let (writes, status) = (vec![mutation.clone()], |one| {
         StepOutcome::Status(one).into()
     });
     let granted = StepOutcome::Granted(grant, vec![ReadResult::default(); 2]);
     let pairs: [(Step, Outcome); _] = [
+        (Step::Lock(confirming), granted.clone().into()),
         (Step::Lock(lock.clone()), granted.into()),
         (Step::Lock(lock), StepOutcome::Busy.into()),
         (

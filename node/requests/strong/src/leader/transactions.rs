@@ -123,7 +123,7 @@ impl Leader {
     pub(super) fn start_reads(
         &mut self,
         request: Request,
-        scope: &Scope<'_>,
+        scope: &mut Scope<'_>,
         cx: &Context,
     ) -> Option<Request> {
         if request.responder.is_abandoned() || request.token < scope.first {
@@ -198,7 +198,7 @@ impl Leader {
         &mut self,
         request: Request,
         rows: Vec<ReadResult>,
-        scope: &Scope<'_>,
+        scope: &mut Scope<'_>,
         cx: &Context,
     ) {
         let expiries = rows.iter().map(|one| one.stats.last_expiry);
@@ -250,6 +250,19 @@ impl Leader {
                     (batch.read_at.borrow_mut())
                         .resize(batch.writes.mutations.len(), grant.archive_time);
                 }
+            }
+            if request
+                .operation
+                .lock()
+                .is_some_and(|(_, one)| one.confirms)
+            {
+                // The transaction takes effect now. After a split, another group may have later writes.
+                if !participant.end_read(&request) || token < scope.first {
+                    return request.responder.retry(None);
+                }
+                let bytes = bytes_of(&rows);
+                let outcome = StepOutcome::Granted(grant, rows).into();
+                return self.confirm(request, outcome, bytes, scope, cx);
             }
             StepOutcome::Granted(grant, rows)
         };

@@ -25,6 +25,7 @@ const COMMIT: u8 = 9;
 const ABORT: u8 = 10;
 pub(crate) const FORGET: u8 = 11;
 const PAUSE: u8 = 12;
+const CONFIRMING_LOCK: u8 = 13;
 
 const GRANTED: u8 = 1;
 const BUSY: u8 = 2;
@@ -98,7 +99,8 @@ pub(crate) fn encode_step(step: &Step, out: &mut Vec<u8>) {
     match step {
         Step::Lock(lock) => {
             let is_exclusive = lock.mode == Mode::Exclusive;
-            out.extend([LOCK, is_exclusive.into(), lock.may_wait.into()]);
+            let kind = if lock.confirms { CONFIRMING_LOCK } else { LOCK };
+            out.extend([kind, is_exclusive.into(), lock.may_wait.into()]);
             out.push(lock.queue_max.map_or(0, NonZeroU8::get));
             out.extend(lock.coordinator.0.as_bytes());
             out.extend(lock.timeout_millis.to_le_bytes());
@@ -130,7 +132,8 @@ pub(crate) fn encode_step(step: &Step, out: &mut Vec<u8>) {
 pub(crate) fn decode_step(mut body: &[u8]) -> Result<Step, MessageError> {
     let bytes = &mut body;
     Ok(match bytes.try_get_u8()? {
-        LOCK => Step::Lock(Lock {
+        kind @ (LOCK | CONFIRMING_LOCK) => Step::Lock(Lock {
+            confirms: kind == CONFIRMING_LOCK,
             mode: match bytes.try_get_u8()? {
                 0 => Mode::Shared,
                 1.. => Mode::Exclusive,

@@ -25,6 +25,9 @@ pub(crate) const READS_MAX: usize = 4_096;
 pub struct Lock {
     pub(crate) mode: Mode,
     pub(crate) may_wait: bool,
+    /// The transaction has no other step. The leader releases the lock once it has read, and confirms the rows before it
+    /// responds. Release 0.5 lacks this.
+    pub(crate) confirms: bool,
     /// The request fails as overloaded if it would wait with so many transactions in the queue, or [for too long](Self::is_overdue).
     pub(crate) queue_max: Option<NonZeroU8>,
     /// The lock ends early if this node is down.
@@ -80,7 +83,7 @@ pub enum Step {
 /// The response to a [`Step`], unless that is just `Outcome::Done`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum StepOutcome {
-    /// The partition is locked, and these are the results of the reads.
+    /// These are the results of the reads. The partition is locked, unless the request has had them confirmed.
     Granted(Grant, Vec<ReadResult>),
     /// Another transaction has the lock, or others have all the room for records. Nothing was done.
     Busy,

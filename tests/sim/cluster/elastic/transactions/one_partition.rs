@@ -10,6 +10,10 @@ use super::super::strong::answer;
 use super::{AFTER, Bank, select, set, transaction};
 use crate::machine::run;
 
+fn int(value: i32) -> Vec<u8> {
+    value.to_be_bytes().to_vec()
+}
+
 fn withdraw(key: i32, amount: i32, result: &str) -> String {
     transaction(&format!(
         "LET a = ({}); SELECT {result}; \
@@ -32,13 +36,16 @@ fn a_transaction_on_one_partition_takes_one_round_trip() {
                 coordinator.counters().writes.get(),
             ]
         };
-        let (blind, old) = (format!("{};", set(key, 8)), 5_i32.to_be_bytes().to_vec());
+        let (blind, read) = (format!("{};", set(key, 8)), format!("{};", select(key)));
+        let named = format!("LET a = ({}); SELECT a.v;", select(key));
         for (statement, cell, requests, entries) in [
             (transaction(&blind), None, 1, 1),
+            (transaction(&read), Some(int(8)), 1, 0),
+            (transaction(&named), Some(int(8)), 1, 0),
             (withdraw(key, 3, "[applied]"), Some(vec![1]), 1, 1),
             (withdraw(key, 6, "[applied]"), Some(vec![0]), 1, 0),
             // Only a lock gives the coordinator the rows of a transaction that is applied.
-            (withdraw(key, 1, "a.v"), Some(old), 2, 1),
+            (withdraw(key, 1, "a.v"), Some(int(5)), 2, 1),
         ] {
             sleep(SECOND).await;
             let [begun, sent, applied, written] = counts();
@@ -94,6 +101,24 @@ fn transactions_with_and_without_locks_lose_no_update() {
             response.unwrap();
         }
         assert_eq!(bank.balances().await, [70, 20]);
+    });
+}
+
+#[test]
+fn a_read_only_transaction_waits_for_a_prepared_one_and_keeps_no_lock() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        bank.transfer_unresolved().await;
+        let read = transaction(&format!("{};", select(bank.from)));
+        let (rows, ()) = tokio::join!(bank.node(3).run(Quorum, &read), async {
+            sleep(SECOND / 4).await;
+            bank.end_injections();
+        });
+        assert_eq!(rows, AFTER[..1]);
+        let counters = bank.node(1).node.shared.strong.counters();
+        let waits = counters.lock_waits.get();
+        bank.node(3).run(Quorum, &set(bank.from, 0)).await;
+        assert_eq!(counters.lock_waits.get(), waits);
     });
 }
 

@@ -2,8 +2,8 @@
 
 use cql_types::Consistency::Quorum;
 use futures_util::future::join_all;
-use node_env::InjectedBugs;
 use node_env::injection::Action;
+use node_env::{InjectedBug, InjectedBugs};
 use tokio::time::{sleep, timeout};
 
 use super::super::SECOND;
@@ -65,9 +65,26 @@ fn an_undecided_transaction_blocks_only_its_partitions_and_is_named_as_the_cause
     });
 }
 
-#[test]
-fn a_former_leader_answers_no_read_only_transaction() {
-    assert_needed(node_strong::bugs::UnconfirmedReadOnly, async |bugs| {
+fn read_only(key: i32) -> String {
+    transaction(&format!("{};", select(key)))
+}
+
+/// It might write, so its rows are confirmed in a step of their own.
+fn read_with_lock(key: i32) -> String {
+    transaction(&format!(
+        "LET a = ({}); SELECT a.v; IF a.v < 0 THEN UPDATE k.t SET v = a.v WHERE p = {key}; END IF",
+        select(key)
+    ))
+}
+
+#[rstest::rstest]
+#[case::one_step(node_strong::bugs::TrustFormerLeader, read_only)]
+#[case::two_steps(node_strong::bugs::UnconfirmedReadOnly, read_with_lock)]
+fn a_former_leader_answers_no_read_only_transaction(
+    #[case] bug: InjectedBug,
+    #[case] statement: fn(i32) -> String,
+) {
+    assert_needed(bug, async |bugs| {
         let bank = Bank::new(bugs).await;
         // The leader is idle, and does not notice that it is cut off.
         sleep(3 * SECOND).await;
@@ -80,7 +97,7 @@ fn a_former_leader_answers_no_read_only_transaction() {
         }
         let write = || join_all(others.map(|one| one.request(Quorum, &update)));
         while !write().await.iter().any(Result::is_ok) {}
-        let read = transaction(&format!("{};", select(bank.from)));
+        let read = statement(bank.from);
         !bank
             .node(1)
             .request(Quorum, &read)
@@ -89,9 +106,14 @@ fn a_former_leader_answers_no_read_only_transaction() {
     });
 }
 
-#[test]
-fn a_read_only_transaction_shows_no_write_that_is_then_lost() {
-    assert_needed(node_strong::bugs::ConfirmBeforeCommit, async |bugs| {
+#[rstest::rstest]
+#[case::one_step(node_strong::bugs::ReportUncommittedRows, read_only)]
+#[case::two_steps(node_strong::bugs::ConfirmBeforeCommit, read_with_lock)]
+fn a_read_only_transaction_shows_no_write_that_is_then_lost(
+    #[case] bug: InjectedBug,
+    #[case] statement: fn(i32) -> String,
+) {
+    assert_needed(bug, async |bugs| {
         let mut bank = Bank::new(bugs).await;
         let leader = bank.node(1);
         // Only the leader's log gets the entry; a heartbeat is answered sooner than it is sent again.
@@ -100,7 +122,7 @@ fn a_read_only_transaction_shows_no_write_that_is_then_lost() {
             .await
             .unwrap_err();
         leader.end_injections();
-        let read = transaction(&format!("{};", select(bank.from)));
+        let read = statement(bank.from);
         assert_eq!(leader.run(Quorum, &read).await, [100]);
         leader.inject(SEND_RAFT, Action::Fail);
         bank.cluster.kill(1).await;

@@ -228,6 +228,7 @@ fn transactions_of_every_kind_commit_and_are_restored() {
         "conditional batches",
         "conditional transactions",
         "transactions without a lock",
+        "reads of one partition",
         "restores of transactions",
         "scans",
         "unknown outcomes",
