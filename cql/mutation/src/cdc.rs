@@ -23,7 +23,7 @@ mod writer;
 pub use crate::update::capture::{Capture, OldRows};
 pub use expand::ExpandError;
 pub use feed_page::FeedPage;
-pub use images::{evaluate, old_rows, read_for_images, widen};
+pub use images::{evaluate, narrow, old_rows, read_for_images, widen};
 pub use key::{FeedKey, list_key, list_path};
 pub use log_page::LogPage;
 pub use merge::{MergedRecords, RecordMerge};

@@ -40,6 +40,9 @@ pub struct ConditionalUpdate {
     /// Whether it stands for a transaction. A Raft leader then refuses it instead of letting it wait for a lock, where a timeout
     /// would leave its outcome unknown. Release 0.5 lacks it.
     pub is_transaction: bool,
+    /// Whether the coordinator of that transaction gets the rows that were read. A leader refuses it if they exceed
+    /// [`ConditionalUpdate::SHORT_READ_BYTES`].
+    pub returns_rows: bool,
 }
 
 /// The outcome of a conditional update.
@@ -96,7 +99,10 @@ impl ConditionalUpdate {
     #[must_use]
     #[inline]
     pub fn is_blind(&self) -> bool {
-        self.is_transaction && self.conditions.is_empty() && !self.has_dependent_changes()
+        self.is_transaction
+            && !self.returns_rows
+            && self.conditions.is_empty()
+            && !self.has_dependent_changes()
     }
 
     /// Tests the conditions against what [`ConditionalUpdate::read`] has found. If they hold, returns what to write at `time`.

@@ -57,6 +57,9 @@ impl Lists {
             1 if has_condition => _ = self.transact(client, &NEIGHBORS, &[], false).await,
             0 | 1 => _ = self.transact(client, &several, &[], false).await,
             2..=6 => _ = self.transact(client, &reads, &writes, has_condition).await,
+            7 if NEIGHBORS.contains(&writes[0]) => {
+                _ = self.transact(client, &NEIGHBORS, one, has_condition).await
+            }
             7 => _ = self.transact(client, one, one, has_condition).await,
             8 => _ = self.transact(client, &[], &several, false).await,
             9 | 10 => {
@@ -151,6 +154,9 @@ impl Lists {
             ([], _) => "write-only transactions",
             (_, []) if reads == NEIGHBORS => "reads of one partition",
             (_, []) => "read-only transactions",
+            (_, [list]) if reads == [*list] || reads == NEIGHBORS && reads.contains(list) => {
+                "transactions on one partition that return rows"
+            }
             _ if has_condition => "conditional transactions",
             _ => "read-write transactions",
         };

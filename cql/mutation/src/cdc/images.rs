@@ -138,18 +138,26 @@ pub fn evaluate(
         let (result, update) = conditional.evaluate(table, found, time)?;
         return Ok((result, update, None));
     }
-    let (result, update) = conditional.evaluate(table, narrow(table, conditional, &found), time)?;
+    // The client of a failed condition gets these rows.
+    let rows = narrow(table, &conditional.key, &conditional.read, &found);
+    let (result, update) = conditional.evaluate(table, rows, time)?;
     let old = update
         .as_ref()
         .map(|update| old_rows(table, update, &found));
     Ok((result, update, old))
 }
 
-/// What the read of the conditions alone would have found. The client of a failed condition gets these rows.
-fn narrow(table: &Table, conditional: &ConditionalUpdate, found: &ReadResult) -> ReadResult {
+/// What a read of one partition would have found, given the result of a read with more rows or columns.
+#[must_use]
+pub fn narrow(
+    table: &Table,
+    key: &PartitionKey,
+    read: &ReadCommand,
+    found: &ReadResult,
+) -> ReadResult {
     let command = ReadCommand {
         page: PageLimit::NONE,
-        ..conditional.read.clone()
+        ..read.clone()
     };
     let rows = found.iter().filter_map(|one| one.clustering.zip(one.row));
     let rows = rows.filter(|(key, _)| command.slices.contains(key));
@@ -172,8 +180,8 @@ fn narrow(table: &Table, conditional: &ConditionalUpdate, found: &ReadResult) ->
     };
     let source = ReplicaRows {
         partitions: vec![PartitionRows {
-            token: table.token(&conditional.key),
-            key: conditional.key.clone(),
+            token: table.token(key),
+            key: key.clone(),
             update,
             narrowed: BTreeMap::new(),
             complete_to: None,

@@ -20,13 +20,17 @@ const FORMAT: u8 = 1;
 const CALCULATING_FORMAT: u8 = 2;
 /// The same for a transaction, which needs a finalized upgrade from release 0.5.
 const TRANSACTION_FORMAT: u8 = 3;
+/// The same for a transaction that returns rows.
+const RETURNING_FORMAT: u8 = 4;
 const WHAT: &str = "a conditional update";
 
 impl ConditionalUpdate {
     /// Appends the bytes that go to another node.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let calculates = self.is_transaction || !self.calculations.is_empty();
-        out.push(if self.is_transaction {
+        out.push(if self.returns_rows {
+            RETURNING_FORMAT
+        } else if self.is_transaction {
             TRANSACTION_FORMAT
         } else if calculates {
             CALCULATING_FORMAT
@@ -67,10 +71,11 @@ impl ConditionalUpdate {
     /// [`DecodeError`] says what is wrong.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let reader = &mut Reader::new(bytes);
-        let (calculates, is_transaction) = match reader.byte().or_truncated(WHAT)? {
+        let format = reader.byte().or_truncated(WHAT)?;
+        let (calculates, is_transaction) = match format {
             FORMAT => (false, false),
             CALCULATING_FORMAT => (true, false),
-            TRANSACTION_FORMAT => (true, true),
+            TRANSACTION_FORMAT | RETURNING_FORMAT => (true, true),
             found => return Err(DecodeError::UnknownFormat { what: WHAT, found }),
         };
         let read = ReadCommand::decode(reader.bytes().or_truncated(WHAT)?)?;
@@ -92,6 +97,7 @@ impl ConditionalUpdate {
             },
             update: PartitionUpdate::decode(reader)?,
             is_transaction,
+            returns_rows: format == RETURNING_FORMAT,
         };
         reader.finish(WHAT)?;
         Ok(update)

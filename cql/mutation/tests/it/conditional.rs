@@ -105,6 +105,7 @@ fn without_conditions(writes: &[Write]) -> ConditionalUpdate {
         calculations: Vec::new(),
         update: update(writes),
         is_transaction: false,
+        returns_rows: false,
     }
 }
 
@@ -119,6 +120,7 @@ fn conditional() -> impl Strategy<Value = ConditionalUpdate> {
         .prop_map(
             |(writes, conditions, lists, calculations, is_transaction)| ConditionalUpdate {
                 is_transaction,
+                returns_rows: is_transaction && lists.is_empty(),
                 conditions,
                 lists,
                 calculations,

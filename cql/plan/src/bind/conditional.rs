@@ -327,6 +327,7 @@ impl ConditionalBinder {
                     .collect(),
                 update: self.update.finish(),
                 is_transaction: false,
+                returns_rows: false,
             },
             table,
             failure: self.failure,

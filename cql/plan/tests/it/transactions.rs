@@ -20,12 +20,15 @@ const CONTEXT: BindContext = BindContext {
 
 const ROW: &str = "LET x = (SELECT * FROM t WHERE k = 1 AND c = 1);";
 
-struct Ignored;
+#[derive(Debug, Default, PartialEq)]
+struct Cells(Vec<Option<Vec<u8>>>);
 
-impl RowSink for Ignored {
+impl RowSink for Cells {
     fn begin_row(&mut self) {}
 
-    fn cell(&mut self, _: Option<&[u8]>) {}
+    fn cell(&mut self, cell: Option<&[u8]>) {
+        self.0.push(cell.map(<[u8]>::to_vec));
+    }
 }
 
 struct Fixture(Session, Store);
@@ -51,7 +54,7 @@ impl Fixture {
                 .iter()
                 .map(|(table, command)| read(&self.1, table, command)),
         );
-        write(&mut self.1, bound.evaluate(&found, &mut Ignored)?);
+        write(&mut self.1, bound.evaluate(&found, &mut Cells::default())?);
         Ok(keys
             .reads
             .iter()
@@ -59,7 +62,7 @@ impl Fixture {
             .collect())
     }
 
-    /// Whether a transaction has a conditional update. That must write what the transaction writes.
+    /// Whether a transaction has a conditional update. That must write and return what the transaction does.
     fn is_conditional(&mut self, body: &str, values: &[Bound<&[u8]>]) -> bool {
         let prepared = self
             .0
@@ -74,12 +77,18 @@ impl Fixture {
         let (table, time) = (plan.first_table(), WriteTime(10));
         let reads = keys.reads.iter();
         let found = Vec::from_iter(reads.map(|(_, command)| read(&self.1, table, command)));
-        let mut expected = bound.evaluate(&found, &mut Ignored).unwrap();
+        let (mut result, mut returned) = (Cells::default(), Cells::default());
+        let mut expected = bound.evaluate(&found, &mut result).unwrap();
         for mutation in &mut expected {
             mutation.update = mutation.update.at_time(table, time);
         }
         let rows = read(&self.1, table, &conditional.read);
-        let (_, update) = conditional.evaluate(table, rows, time).unwrap();
+        let (_, update) = conditional.evaluate(table, rows.clone(), time).unwrap();
+        if conditional.returns_rows {
+            let written = bound.write_returned(&keys, &rows, update.is_some(), &mut returned);
+            written.unwrap();
+            assert_eq!(returned, result, "{body} on {:?}", self.1);
+        }
         let update = update.filter(|update| !update.is_empty());
         let actual = update.map(|update| Mutation::new(table, conditional.key.clone(), update));
         let [expected, actual] = [expected, Vec::from_iter(actual)].map(|mutations| {
@@ -153,12 +162,40 @@ fn a_conditional_update_writes_what_its_transaction_writes() {
 }
 
 #[test]
+fn a_conditional_update_returns_what_its_transaction_returns() {
+    const OTHER: &str = "LET y = (SELECT * FROM t WHERE k = 1 AND c = 2);";
+    const ADD: &str = "UPDATE t SET w += 1 WHERE k = 1 AND c = 3;";
+    let (mut fixture, nine) = (Fixture::new(), ["x.v > 0"; 9].join(" AND "));
+    for insert in [
+        "INSERT INTO t (k, c, v) VALUES (2, 1, 1);",
+        "UPDATE t SET w = 1 WHERE k = 1 AND c = 2;",
+        "INSERT INTO t (k, c, v, s) VALUES (1, 1, 5, 'a');",
+        "INSERT INTO t (k, c, v, w) VALUES (1, 3, 6, 7);",
+    ] {
+        fixture.run(insert, &[]).unwrap();
+        for body in [
+            format!("{ROW} SELECT x.v; DELETE FROM t WHERE k = 1;"),
+            format!("{ROW} {OTHER} SELECT y.c, x.s, y.v, [applied]; IF x.v = 5 THEN {ADD} END IF"),
+            format!(
+                "{ROW} SELECT c, v FROM t WHERE k = 1 AND c = 2; IF x IS NULL THEN {ADD} END IF"
+            ),
+            format!("SELECT * FROM t WHERE k = 1 AND c = 3; {ADD}"),
+            format!("{ROW} IF {nine} THEN {ADD} END IF"),
+        ] {
+            assert!(fixture.is_conditional(&body, &[]), "{body}");
+        }
+    }
+}
+
+#[test]
 fn what_only_a_coordinator_can_evaluate_is_no_conditional_update() {
     const SET: &str = "UPDATE t SET w = 7 WHERE k = 1 AND c = 1;";
     let mut fixture = Fixture::new();
     assert!(fixture.is_conditional(&format!("{ROW} SELECT [applied]; {SET}"), &[]));
     for body in [
-        format!("{ROW} SELECT x.v; {SET}"),
+        format!("SELECT v FROM t WHERE k = 1; {SET}"),
+        format!("SELECT v + 1 FROM t WHERE k = 1 AND c = 1; {SET}"),
+        format!("{ROW} SELECT {}; {SET}", ["x.s"; 100].join(", ")),
         format!("{ROW} UPDATE t SET w = x.v WHERE k = 1 AND c = 1;"),
         format!("{ROW} IF x.v = x.w THEN {SET} END IF"),
         format!("{ROW} IF x.c = 1 THEN {SET} END IF"),

@@ -481,6 +481,7 @@ impl PartitionRestore<'_> {
             calculations: Vec::new(),
             update,
             is_transaction: false,
+            returns_rows: false,
         }
     }
 

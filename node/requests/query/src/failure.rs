@@ -178,7 +178,11 @@ pub(crate) fn transaction(error: &CasError, level: Consistency, is_read_only: bo
 }
 
 /// A write of which nobody knows whether it will be there: the code on which clients do not retry blindly.
-fn unknown_write(message: String, consistency: Consistency, write_type: WriteType) -> ErrorBody {
+pub(crate) fn unknown_write(
+    message: String,
+    consistency: Consistency,
+    write_type: WriteType,
+) -> ErrorBody {
     let kind = ErrorKind::WriteTimeout {
         consistency,
         received: 0,

@@ -10,7 +10,7 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 
-use cql_mutation::{ConditionalResult, Mutation, ReadCommand, ReadResult};
+use cql_mutation::{ConditionalResult, ConditionalUpdate, Mutation, ReadCommand, ReadResult};
 use cql_types::{HostId, Seconds, TableId, Token, WriteTime};
 use node_env::injected_bug;
 use node_raft::GroupId;
@@ -464,7 +464,12 @@ impl Leader {
         scope: &mut Scope<'_>,
         cx: &mut Context,
     ) {
-        if self.log_expiry(&request, rows.stats.last_expiry, scope, cx) {
+        let max = ConditionalUpdate::SHORT_READ_BYTES;
+        // Its coordinator could fail to send larger rows, and must find that out before anything is written.
+        if request.operation.returns_rows() && rows.byte_count() as u64 > max {
+            let error = WriteError::Rejected(WriteCause::ConditionTooLarge(max));
+            request.responder.respond(Err(Refusal::Failed(error)));
+        } else if self.log_expiry(&request, rows.stats.last_expiry, scope, cx) {
             self.evaluate(request, rows, scope, cx);
         } else {
             request.responder.retry(Some(cx.state.local.host_id));
@@ -570,7 +575,8 @@ impl Leader {
             scope.group
         );
         self.last_time = time;
-        let batch = self.batch_for(bytes, truncation, cx);
+        let returned = usize::from(request.operation.returns_rows()) * read_bytes;
+        let batch = self.batch_for(bytes + returned, truncation, cx);
         batch.write_bytes += bytes;
         batch.writes.mutations.push(mutation);
         batch

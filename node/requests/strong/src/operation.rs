@@ -130,7 +130,7 @@ pub struct Standing {
 }
 
 /// What a leader has found for a conditional update that [is a transaction](ConditionalUpdate::is_transaction).
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Evaluation {
     /// Whether the conditions held.
     pub is_applied: bool,
@@ -140,6 +140,8 @@ pub struct Evaluation {
     pub rows_scanned: u64,
     /// The tombstones that it has met.
     pub tombstones: u64,
+    /// What it has read, if the update [returns that](ConditionalUpdate::returns_rows).
+    pub found: Option<Box<ReadResult>>,
 }
 
 /// The result of an [`Operation`].
@@ -209,6 +211,11 @@ impl Operation {
 
     pub(crate) const fn is_transaction(&self) -> bool {
         matches!(self, Self::Transaction(..))
+    }
+
+    /// Whether its outcome has the rows that it has read, even if it writes.
+    pub(crate) fn returns_rows(&self) -> bool {
+        matches!(self, Self::Conditional(one) if one.returns_rows)
     }
 
     /// The lock that it asks for.
@@ -387,6 +394,7 @@ impl Operation {
             .totals(&rows, COUNTER_WRITER, now),
             Self::Conditional(conditional) => {
                 let (count, stats) = (rows.row_count(), rows.stats);
+                let found = conditional.returns_rows.then(|| Box::new(rows.clone()));
                 return match cdc::evaluate(table, conditional, rows, time) {
                     Ok((_, update, old)) if conditional.is_transaction => {
                         let evaluation = Evaluation {
@@ -394,6 +402,7 @@ impl Operation {
                             rows: count,
                             rows_scanned: stats.rows_scanned,
                             tombstones: stats.tombstones,
+                            found,
                         };
                         (Outcome::Evaluated(evaluation), update, old)
                     }

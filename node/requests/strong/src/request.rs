@@ -331,10 +331,13 @@ pub(crate) fn encode_response(response: Response) -> Bytes {
         Ok(Outcome::LogEnd(end)) => with(END, &[&encode_end(end)]),
         Ok(Outcome::Evaluated(one)) => {
             let counts = [one.rows, one.rows_scanned, one.tombstones].map(u64::to_le_bytes);
-            with(
-                EVALUATED,
-                &[&[u8::from(one.is_applied)], counts.as_flattened()],
-            )
+            let mut out = Vec::with_capacity(STEP_BYTES);
+            out.extend([OK, EVALUATED, u8::from(one.is_applied)]);
+            out.extend(counts.as_flattened());
+            if let Some(found) = one.found {
+                found.encode(&mut out);
+            }
+            out.into()
         }
         Ok(Outcome::Conditional(result)) => match result {
             Ok(ConditionalResult::Applied { has_newer_cells }) => {
@@ -375,6 +378,24 @@ fn decode_standing(body: &mut Bytes) -> Result<Standing, MessageError> {
         voters: decode_voters(body)?,
         end: decode_end(body)?,
     })
+}
+
+fn decode_evaluation(
+    mut body: Bytes,
+    update: &ConditionalUpdate,
+) -> Result<Evaluation, MessageError> {
+    let mut evaluation = Evaluation {
+        is_applied: body.try_get_u8()? != 0,
+        rows: body.try_get_u64_le()?,
+        rows_scanned: body.try_get_u64_le()?,
+        tombstones: body.try_get_u64_le()?,
+        found: None,
+    };
+    if update.returns_rows {
+        let found = ReadResult::decode_response(&body, &update.read)?;
+        evaluation.found = Some(Box::new(found));
+    }
+    Ok(evaluation)
 }
 
 fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, MessageError> {
@@ -418,12 +439,7 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
         }
         (END, Operation::LogEnd) => Outcome::LogEnd(decode_end(&mut body)?),
         (EVALUATED, Operation::Conditional(one)) if one.is_transaction => {
-            Outcome::Evaluated(Evaluation {
-                is_applied: body.try_get_u8()? != 0,
-                rows: body.try_get_u64_le()?,
-                rows_scanned: body.try_get_u64_le()?,
-                tombstones: body.try_get_u64_le()?,
-            })
+            Outcome::Evaluated(decode_evaluation(body, one)?)
         }
         (APPLIED, Operation::Conditional(one)) if !one.is_transaction => {
             Outcome::Conditional(Ok(ConditionalResult::Applied {

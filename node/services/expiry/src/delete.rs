@@ -220,6 +220,7 @@ impl Deleter<'_> {
             calculations: Vec::new(),
             update,
             is_transaction: false,
+            returns_rows: false,
         });
         let options = CasOptions {
             serial: Consistency::Serial,

@@ -3,26 +3,33 @@
 use std::cell::RefCell;
 
 use bytes::Bytes;
+use cql_mutation::cdc::narrow;
 use cql_mutation::{
     ClusteringKey, ColumnCondition, ColumnSet, Condition, ConditionalUpdate, Operator, PageLimit,
-    PartitionUpdate, Partitions, ReadCommand, RowTest, Slice, Slices, Statics, ValueTest,
+    PartitionUpdate, Partitions, ReadCommand, ReadResult, RowTest, Slice, Slices, Statics,
+    ValueTest,
 };
 use cql_schema::{Column, ColumnKind, Table};
-use cql_types::{Bound, CqlType, PartitionKey};
+use cql_types::{Bound, CqlType, PartitionKey, length_usize};
 
 use super::binder::TransactionKeys;
 use super::evaluate::{BoundTransaction, may_be_empty};
 use crate::bind::cells::{DeferredChanges, PriorCells};
 use crate::bind::read::operator as filter_operator;
+use crate::bind::row_sink::RowSink;
+use crate::error::PlanError;
 use crate::expr::{References, Term, is_number};
 use crate::plan::{Action, ReferenceTest, Selected, TransactionPlan, TransactionResult};
 
 /// With so few conditions and dependent changes, no rows that a leader reads exceed the limit on their uses.
 const USES_MAX: usize = 8;
 
+/// The same if the leader returns the rows, which it does only for short ones. It also keeps the result small.
+const RETURNED_USES_MAX: usize = 64;
+
 impl BoundTransaction {
     /// The conditional update that has the same effect, and is applied exactly if the conditions hold. `keys` are those of this
-    /// transaction. There is none if the client gets more than `[applied]`, or if only the coordinator can evaluate it.
+    /// transaction. There is none if only the coordinator can evaluate it.
     ///
     /// If the update fails, [`Self::evaluate`] gives the error of the transaction.
     #[must_use]
@@ -30,7 +37,7 @@ impl BoundTransaction {
         let [(table, key)] = keys.writes.as_slice() else {
             return None;
         };
-        let returns_rows = match &self.plan.result {
+        let has_cells = match &self.plan.result {
             TransactionResult::Void => false,
             TransactionResult::Rows(_) => true,
             TransactionResult::References(columns) => {
@@ -41,9 +48,10 @@ impl BoundTransaction {
             command.table == table.id
                 && matches!(&command.partitions, Partitions::Keys(read) if read.first() == Some(key))
         };
-        if returns_rows
+        let returns_rows =
+            has_cells || self.plan.conditions.len() + self.dependent.len() > USES_MAX;
+        if returns_rows && !can_return_rows(self, keys, table)
             || !self.plan.calls.is_empty()
-            || self.plan.conditions.len() + self.dependent.len() > USES_MAX
             || self.plan.writes.iter().any(|write| write.has_references)
             || !keys.reads.iter().all(|(_, read)| is_of_partition(read))
         {
@@ -54,30 +62,112 @@ impl BoundTransaction {
             add_conditions(self, keys, test, &mut conditions)?;
         }
         let (update, deferred) = changes(self, table)?;
+        let mut read = read_of(self, (table, key), &conditions, &deferred);
+        if returns_rows {
+            add_reads(&mut read, keys);
+        }
         let conditional = ConditionalUpdate {
-            read: read_of(self, (table, key), &conditions, &deferred),
+            read,
             key: key.clone(),
             conditions,
             lists: Vec::new(),
             calculations: Vec::from_iter(deferred.calculations.into_values().map(|(_, one)| one)),
             update,
             is_transaction: true,
+            returns_rows,
         };
         // Only the coordinator knows the limit on writes, so the results of calculations must not come near it.
         let fits = self.dependent.is_empty()
             || conditional.write_bytes() <= TransactionPlan::BYTES_MAX / 2;
         fits.then_some(conditional)
     }
+
+    /// Writes the result to `sink`, given the rows that its [conditional update](Self::as_conditional) has returned.
+    ///
+    /// # Errors
+    /// A stored value is malformed.
+    pub fn write_returned<S: RowSink>(
+        &self,
+        keys: &TransactionKeys,
+        rows: &ReadResult,
+        is_applied: bool,
+        sink: &mut S,
+    ) -> Result<(), PlanError> {
+        let [(table, key)] = keys.writes.as_slice() else {
+            unreachable!("a conditional update does not write one partition")
+        };
+        let found = keys.reads.iter().map(|(_, read)| {
+            let wanted = only_row(read);
+            if rows.iter().all(|row| row.clustering == wanted) {
+                rows.clone()
+            } else {
+                narrow(table, key, read, rows)
+            }
+        });
+        self.write_decided(&Vec::from_iter(found), is_applied, sink)
+    }
+}
+
+/// The row of a read that names its whole primary key, and has no filter.
+fn only_row(command: &ReadCommand) -> Option<&[u8]> {
+    let [slice] = command.slices.as_slice() else {
+        return None;
+    };
+    slice.single_row().filter(|_| command.filter.is_empty())
+}
+
+/// Whether one read can stand for all of its reads, and its result just copies their cells. That result is made after the
+/// write, when an error would come too late.
+fn can_return_rows(bound: &BoundTransaction, keys: &TransactionKeys, table: &Table) -> bool {
+    let (plan, is_masked) = (&bound.plan, bound.shows_masks(table.id));
+    let is_copy = |column: &Selected| match column {
+        Selected::Applied => true,
+        Selected::Value(term) => {
+            matches!(term, Term::Marker { index, .. } if References::locate(*index).is_some())
+        }
+    };
+    let (copies, mut uses) = match &plan.result {
+        TransactionResult::Void => (true, 0),
+        TransactionResult::References(columns) => (columns.iter().all(is_copy), 0),
+        TransactionResult::Rows(select) => (
+            select.projection.plain_items.is_some() && (!is_masked || select.masked.is_none()),
+            length_usize(select.projection.repeats),
+        ),
+    };
+    for row in &plan.lets {
+        let references = row.references.iter();
+        if is_masked && references.clone().any(|one| one.column.mask.is_some()) {
+            return false;
+        }
+        uses += references.map(|one| one.uses).max().unwrap_or(0);
+    }
+    let is_one_row = |read: &ReadCommand| {
+        only_row(read).is_some()
+            && !read.distinct
+            && (read.statics == Statics::Skip || table.statics().is_empty())
+    };
+    copies
+        && uses + bound.dependent.len() <= RETURNED_USES_MAX
+        && (1..=RETURNED_USES_MAX).contains(&keys.reads.len())
+        && keys.reads.iter().all(|(_, read)| is_one_row(read))
+}
+
+/// Has a read also find what the reads of the transaction do.
+fn add_reads(read: &mut ReadCommand, keys: &TransactionKeys) {
+    let mut slices = read.slices.as_slice().to_vec();
+    for (_, other) in &keys.reads {
+        slices.extend_from_slice(other.slices.as_slice());
+        for column in other.columns.iter() {
+            read.columns.insert(column);
+        }
+    }
+    read.slices = Slices::new(slices);
 }
 
 /// The row of a `LET` that names its whole primary key.
 fn row_of(bound: &BoundTransaction, keys: &TransactionKeys, index: usize) -> Option<ClusteringKey> {
     let (_, command) = keys.reads.get((*bound.lets.get(index)?)?)?;
-    let [slice] = command.slices.as_slice() else {
-        return None;
-    };
-    let row = slice.single_row().filter(|_| command.filter.is_empty())?;
-    Some(ClusteringKey::new(row))
+    only_row(command).map(ClusteringKey::new)
 }
 
 /// The `LET` and the column of a term that is just a reference to a regular cell of this type.

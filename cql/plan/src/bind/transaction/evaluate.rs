@@ -137,15 +137,7 @@ impl BoundTransaction {
         for condition in &self.plan.conditions {
             is_applied = is_applied && self.holds(condition, tested, meter).map_err(failed)?;
         }
-        match &self.plan.result {
-            TransactionResult::Void => {}
-            TransactionResult::Rows(select) => {
-                self.write_rows(select, found, budget, meter, sink)?
-            }
-            TransactionResult::References(columns) => {
-                self.write_references(columns, values, is_applied, meter, sink)?
-            }
-        }
+        self.write_result((found, values), is_applied, budget, meter, sink)?;
         if is_applied {
             self.mutations(
                 found,
@@ -154,6 +146,35 @@ impl BoundTransaction {
             )
         } else {
             Ok(Vec::new())
+        }
+    }
+
+    /// Writes the result of a transaction whose conditions have been tested elsewhere.
+    pub(super) fn write_decided<S: RowSink>(
+        &self,
+        found: &[ReadResult],
+        is_applied: bool,
+        sink: &mut S,
+    ) -> Result<(), PlanError> {
+        let (budget, meter) = (&mut Budget::default(), &mut Meter::unpaused());
+        let values = &self.references(found, budget)?;
+        self.write_result((found, values), is_applied, budget, meter, sink)
+    }
+
+    fn write_result<S: RowSink>(
+        &self,
+        (found, values): (&[ReadResult], &WithReferences<'_>),
+        is_applied: bool,
+        budget: &mut Budget,
+        meter: &mut Meter,
+        sink: &mut S,
+    ) -> Result<(), PlanError> {
+        match &self.plan.result {
+            TransactionResult::Void => Ok(()),
+            TransactionResult::Rows(select) => self.write_rows(select, found, budget, meter, sink),
+            TransactionResult::References(columns) => {
+                self.write_references(columns, values, is_applied, meter, sink)
+            }
         }
     }
 

@@ -223,7 +223,7 @@ impl TransactionRequest {
         let deciding = coordinator.transact_on_leader(&state, table, update, options);
         Ok(Outcome::later(responder, async move {
             if let Some(result) = deciding.await {
-                return respond(result.map(|evaluation| evaluator.of_leader(&evaluation)));
+                return respond(result.map(|evaluation| evaluator.of_leader(&evaluation, &keys)));
             }
             // Both ways share one timeout.
             let options = TransactionOptions {
@@ -293,10 +293,21 @@ impl Evaluator {
         warnings
     }
 
-    fn of_leader(&self, evaluation: &Evaluation) -> Evaluated {
+    fn of_leader(&self, evaluation: &Evaluation, keys: &TransactionKeys) -> Evaluated {
         let warnings = self.warnings(evaluation.rows, evaluation.tombstones);
+        let mut response = self.encode_decision(evaluation, keys, &warnings);
+        // Any other error would say that nothing was written.
+        if evaluation.is_applied {
+            response = response.map_err(|error| {
+                let message = format!(
+                    "the transaction is applied, but its result cannot be sent: {}",
+                    error.message
+                );
+                failure::unknown_write(message, self.reply.options.level, WriteType::Cas)
+            });
+        }
         Evaluated {
-            response: self.encode_decision(evaluation.is_applied, &warnings),
+            response,
             rows: evaluation.rows,
             stats: ReadStats {
                 rows_scanned: evaluation.rows_scanned,
@@ -365,10 +376,11 @@ impl Evaluator {
         Ok((response, mutations))
     }
 
-    /// The response to a transaction that a leader has evaluated. Its result is at most `[applied]`.
+    /// The response to a transaction that a leader has evaluated.
     fn encode_decision(
         &self,
-        is_applied: bool,
+        evaluation: &Evaluation,
+        keys: &TransactionKeys,
         warnings: &[String],
     ) -> Result<BytesMut, ErrorBody> {
         let WriteReply {
@@ -377,8 +389,11 @@ impl Evaluator {
             rights,
             ..
         } = &self.reply;
-        // An error would say that nothing was written.
-        if !is_applied && let Some(rights) = rights {
+        let (is_applied, found) = (evaluation.is_applied, evaluation.found.as_deref());
+        // It is too late to refuse a write, but not to withhold rows.
+        if (!is_applied || found.is_some())
+            && let Some(rights) = rights
+        {
             rights.readmit_transaction(&self.statement.plan, &self.bound)?;
         }
         let payload = routing.as_ref().map(Routing::payload);
@@ -397,8 +412,15 @@ impl Evaluator {
             paging_state: None,
         };
         let mut writer = responder.encoder.rows(&mut out, head, &metadata);
-        writer.cell(&[is_applied.into()]);
-        writer.end_row();
+        if let Some(rows) = found {
+            let written = self
+                .bound
+                .write_returned(keys, rows, is_applied, &mut Sink(&mut writer));
+            written.map_err(evaluation_failure)?;
+        } else {
+            writer.cell(&[is_applied.into()]);
+            writer.end_row();
+        }
         finish(writer)?;
         Ok(out)
     }
@@ -416,22 +438,14 @@ impl Evaluator {
             payload: payload.as_slice(),
             ..responder.head(warnings)
         };
-        // The plan may have been made for another text of the same shape.
-        let failed = |error| {
-            failure::plan(
-                &PlanError {
-                    span: None,
-                    ..error
-                },
-                "",
-            )
-        };
         let mut out = BytesMut::new();
         if !self.statement.plan.has_result() {
             responder.encoder.void(&mut out, head);
             return Ok((
                 out,
-                self.bound.evaluate(found, &mut NoRows).map_err(failed)?,
+                self.bound
+                    .evaluate(found, &mut NoRows)
+                    .map_err(evaluation_failure)?,
             ));
         }
         let metadata = RowsMetadata {
@@ -443,10 +457,21 @@ impl Evaluator {
         let mutations = self
             .bound
             .evaluate(found, &mut Sink(&mut writer))
-            .map_err(failed)?;
+            .map_err(evaluation_failure)?;
         finish(writer)?;
         Ok((out, mutations))
     }
+}
+
+/// It names no place, because the plan may have been made for another text of the same shape.
+fn evaluation_failure(error: PlanError) -> ErrorBody {
+    failure::plan(
+        &PlanError {
+            span: None,
+            ..error
+        },
+        "",
+    )
 }
 
 /// The result of a transaction without a SELECT.

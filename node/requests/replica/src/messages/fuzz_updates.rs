@@ -159,6 +159,7 @@ mod tests {
         .result;
         let conditional = Arc::new(ConditionalUpdate {
             is_transaction: false,
+            returns_rows: false,
             read: read.clone(),
             key: key.clone(),
             conditions: vec![Condition {

@@ -41,7 +41,7 @@ fn violation(member: &Member) -> Option<String> {
 #[case::plain("UPDATE k.t SET v = 1 WHERE p = 0")]
 #[case::on_leader("BEGIN TRANSACTION UPDATE k.t SET v = 1 WHERE p = 0; COMMIT TRANSACTION")]
 #[case::one_phase(
-    "BEGIN TRANSACTION SELECT v FROM k.t WHERE p = 0; UPDATE k.t SET v = 1 WHERE p = 0; COMMIT TRANSACTION"
+    "BEGIN TRANSACTION SELECT DISTINCT p FROM k.t WHERE p = 0; UPDATE k.t SET v = 1 WHERE p = 0; COMMIT TRANSACTION"
 )]
 #[case::two_phases(
     "BEGIN BATCH UPDATE k.t SET v = 1 WHERE p = 0; DELETE FROM k.t WHERE p = 1 APPLY BATCH"

@@ -61,7 +61,9 @@ fn a_lock_goes_to_the_oldest_request_even_if_that_joins_the_queue_last() {
         bank.set_timeout(10 * SECOND);
         bank.transfer_unresolved().await;
         bank.inject_all(LOCK, Action::Delay(SECOND / 10));
-        let older = transaction(&format!("{}; {};", select(bank.from), set(bank.from, 1)));
+        // With DISTINCT it asks for the lock at once.
+        let read = format!("SELECT DISTINCT p FROM k.t WHERE p = {}", bank.from);
+        let older = transaction(&format!("{read}; {};", set(bank.from, 1)));
         let younger = async {
             // The age of the older request does not include the delay of its second attempt to lock.
             sleep(SECOND * 3 / 20).await;

@@ -28,11 +28,11 @@ fn set_clock_ahead(bank: &Bank, number: u8) {
     assert!(clock.expiry_seconds() > before);
 }
 
-/// Makes a hold permanent. It returns a cell, so it takes the lock.
+/// Makes a hold permanent. It writes a reference, so it takes the lock.
 fn buy(key: i32) -> String {
     transaction(&format!(
         "LET seat = (SELECT v FROM k.t WHERE p = {key}); SELECT seat.v; \
-         IF seat.v = 1 THEN UPDATE k.t USING TIMEOUT 20s SET v = 2 WHERE p = {key}; END IF"
+         IF seat.v = 1 THEN UPDATE k.t USING TIMEOUT 20s SET v = seat.v + 1 WHERE p = {key}; END IF"
     ))
 }
 

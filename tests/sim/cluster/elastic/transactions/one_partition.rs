@@ -22,6 +22,13 @@ fn withdraw(key: i32, amount: i32, result: &str) -> String {
     ))
 }
 
+fn withdraw_with_lock(key: i32, amount: i32) -> String {
+    transaction(&format!(
+        "LET a = ({}); SELECT a.v; UPDATE k.t SET v = a.v - {amount} WHERE p = {key};",
+        select(key)
+    ))
+}
+
 #[test]
 fn a_transaction_on_one_partition_takes_one_round_trip() {
     run(1, async {
@@ -44,8 +51,11 @@ fn a_transaction_on_one_partition_takes_one_round_trip() {
             (transaction(&named), Some(int(8)), 1, 0),
             (withdraw(key, 3, "[applied]"), Some(vec![1]), 1, 1),
             (withdraw(key, 6, "[applied]"), Some(vec![0]), 1, 0),
-            // Only a lock gives the coordinator the rows of a transaction that is applied.
-            (withdraw(key, 1, "a.v"), Some(int(5)), 2, 1),
+            (withdraw(key, 1, "a.v"), Some(int(5)), 1, 1),
+            (withdraw(key, 6, "a.v"), Some(int(4)), 1, 0),
+            (transaction(&format!("{read} {blind}")), Some(int(4)), 1, 1),
+            // Only the coordinator can write a reference.
+            (withdraw_with_lock(key, 4), Some(int(8)), 2, 1),
         ] {
             sleep(SECOND).await;
             let [begun, sent, applied, written] = counts();
@@ -73,11 +83,12 @@ fn a_transaction_warns_of_tombstones_with_and_without_a_lock() {
         sleep(5 * SECOND).await;
         let (node, read) = (bank.node(3), select(bank.from));
         let delete = format!("DELETE v FROM k.t WHERE p = {}", bank.from);
+        let copy = format!("UPDATE k.t SET v = a.v WHERE p = {}", bank.from);
         node.run(Quorum, &delete).await;
         for test in ["IS NULL", "IS NOT NULL"] {
-            let [on_leader, locked] = ["[applied]", "a.v"].map(|result| {
+            let [on_leader, locked] = [delete.as_str(), copy.as_str()].map(|write| {
                 transaction(&format!(
-                    "LET a = ({read}); SELECT {result}; IF a.v {test} THEN {delete}; END IF"
+                    "LET a = ({read}); SELECT a.v; IF a.v {test} THEN {write}; END IF"
                 ))
             });
             sleep(SECOND).await;
@@ -90,11 +101,35 @@ fn a_transaction_warns_of_tombstones_with_and_without_a_lock() {
 }
 
 #[test]
+fn a_transaction_that_returns_large_rows_takes_the_lock_and_is_applied_once() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let (node, key, text) = (bank.node(3), bank.from, "x".repeat(70_000));
+        node.run(Quorum, "ALTER TABLE k.t ADD large text").await;
+        sleep(SECOND).await;
+        let update = format!("UPDATE k.t SET large = '{text}' WHERE p = {key}");
+        node.run(Quorum, &update).await;
+        let statement = transaction(&format!(
+            "SELECT large FROM k.t WHERE p = {key}; UPDATE k.t SET v += 1 WHERE p = {key};"
+        ));
+        let forwarded = || node.node.shared.strong.counters().forwarded.get();
+        let before = forwarded();
+        let rows = answer(node, &statement).await.unwrap();
+        assert_eq!(rows, [[Some(text.into_bytes())]]);
+        assert_eq!(forwarded(), before + 3);
+        assert_eq!(bank.balances().await, [11, 20]);
+    });
+}
+
+#[test]
 fn transactions_with_and_without_locks_lose_no_update() {
     run(1, async {
         let bank = Bank::new(InjectedBugs::NONE).await;
         bank.node(3).run(Quorum, &set(bank.from, 100)).await;
-        let statements = ["[applied]", "a.v"].map(|result| withdraw(bank.from, 1, result));
+        let statements = [
+            withdraw(bank.from, 1, "a.v"),
+            withdraw_with_lock(bank.from, 1),
+        ];
         let members = bank.cluster.members.iter().cycle();
         let clients = members.zip(statements.iter().cycle()).take(30);
         for response in join_all(clients.map(|(member, one)| answer(member, one))).await {

@@ -229,6 +229,7 @@ fn transactions_of_every_kind_commit_and_are_restored() {
         "conditional transactions",
         "transactions without a lock",
         "reads of one partition",
+        "transactions on one partition that return rows",
         "restores of transactions",
         "scans",
         "unknown outcomes",
