@@ -28,7 +28,7 @@ use crate::overlay::Overlay;
 use crate::participant::Participant;
 use crate::tablet_time::{agreed_time, is_future, second_of, start_of};
 use crate::transaction::records::{CommittedWrite, Records};
-use crate::transaction::step::only_key;
+use crate::transaction::step::{TRANSACTION_WRITE_BYTES_MAX, only_key};
 
 /// Requests that may wait for one group.
 pub(crate) const REQUESTS_MAX: usize = 4_096;
@@ -138,6 +138,15 @@ fn unapplied_batches<'b>(
 
 fn clock_time(request: &Request, cx: &Context) -> Option<WriteTime> {
     agreed_time(&cx.clock, &cx.state, (request.table.id, request.token))
+}
+
+/// The most bytes that a write may take in an entry. The images of CDC count toward the limit of a transaction, and only the
+/// leader knows them.
+fn write_bytes_max(request: &Request, cx: &Context) -> usize {
+    if matches!(&*request.operation, Operation::Conditional(one) if one.is_transaction) {
+        return cx.entry_bytes_max().min(TRANSACTION_WRITE_BYTES_MAX);
+    }
+    cx.entry_bytes_max()
 }
 
 /// Above the last write time of the log, and above the times that a dropped column hides.
@@ -559,10 +568,8 @@ impl Leader {
                 .responder
                 .respond(Err(Refusal::Failed(error.into())));
         }
-        let (bytes, max) = (
-            mutation.encoded_len() + ENTRY_OVERHEAD,
-            cx.entry_bytes_max(),
-        );
+        let bytes = mutation.encoded_len() + ENTRY_OVERHEAD;
+        let max = write_bytes_max(&request, cx);
         // An entry that fits no commit log frame would stop the group on every member.
         if bytes > max {
             let error = WriteError::Rejected(WriteCause::EntryTooLarge(bytes, max));

@@ -41,15 +41,14 @@ impl Coordinator {
         RequestContext::new(state, options.level, deadline)
     }
 
-    /// Whether the leaders of a table can [evaluate transactions](Self::transact_on_leader). Views need locks, and the records of
-    /// CDC count toward the limits that a coordinator checks.
+    /// Whether the leaders of a table can [evaluate transactions](Self::transact_on_leader). Views need locks.
     #[must_use]
     pub fn can_transact_on_leader(state: &ShardView, table: &Table) -> bool {
         state.feature_enabled(ClusterFeature::Transactions)
             && state.feature_enabled(ClusterFeature::DataFormat6)
-            && state.route(table.id).is_some_and(|route| {
-                route.strong_views().is_empty() && route.captured_table().is_none()
-            })
+            && state
+                .route(table.id)
+                .is_some_and(|route| route.strong_views().is_empty())
     }
 
     /// Runs a transaction on one partition in one round trip. Without a result it has had no effect, and must

@@ -122,6 +122,26 @@ fn a_transaction_that_returns_large_rows_takes_the_lock_and_is_applied_once() {
 }
 
 #[test]
+fn the_leader_captures_a_transaction_in_one_round_trip() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let (node, key) = (bank.node(3), bank.from);
+        let alter = "ALTER TABLE k.t WITH cdc = {'enabled': true, 'preimage': true}";
+        node.run(Quorum, alter).await;
+        sleep(5 * SECOND).await;
+        let forwarded = || node.node.shared.strong.counters().forwarded.get();
+        let before = forwarded();
+        assert_eq!(node.run(Quorum, &withdraw(key, 3, "a.v")).await, [10]);
+        let blind = transaction(&format!("{};", set(key, 1)));
+        node.run(Quorum, &blind).await;
+        assert_eq!(forwarded(), before + 2);
+        let mut log = node.run(Quorum, "SELECT v FROM k.t_scylla_cdc_log").await;
+        log.sort_unstable();
+        assert_eq!(log, [1, 7, 7, 10]);
+    });
+}
+
+#[test]
 fn transactions_with_and_without_locks_lose_no_update() {
     run(1, async {
         let bank = Bank::new(InjectedBugs::NONE).await;
