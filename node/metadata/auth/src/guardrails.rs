@@ -1,8 +1,8 @@
 //! Guardrails: what an operator does not want anybody to do, or wants them warned of. Each message names its option.
 
-use cql_mutation::{CellRef, ColumnRef, Mutation};
+use cql_mutation::{Calculation, CellRef, ColumnRef, ConditionalUpdate, Mutation, PartitionUpdate};
 use cql_schema::{Change, Delta, Diff, Replication, SchemaError, Table};
-use cql_types::{Consistency, Seconds};
+use cql_types::{Consistency, CqlType, Seconds};
 use node_env::{Counter, counters};
 
 /// What happens to a statement that violates a guardrail.
@@ -94,6 +94,73 @@ counters! {
 pub struct GuardrailViolation {
     what: String,
     option: &'static str,
+}
+
+/// The sizes that [`Guardrails::large_data`] limits, each with the unit of its option and its name.
+fn sizes_of(update: &PartitionUpdate) -> [(usize, u64, &'static str); 5] {
+    const MEGABYTE: u64 = 1 << 20;
+    let bytes = |cell: &CellRef<'_>| cell.live_value(Seconds(0)).map(<[u8]>::len);
+    let (mut row_bytes, mut cell_bytes, mut elements) = (0, 0, 0);
+    for row in update
+        .rows
+        .iter()
+        .map(|(_, row)| row)
+        .chain(&update.static_row)
+    {
+        row_bytes = row_bytes.max(row.as_bytes().len());
+        for (_, column) in row.as_ref().cells() {
+            match column {
+                ColumnRef::Simple(cell) => {
+                    // A tombstone has no value.
+                    cell_bytes = cell_bytes.max(bytes(&cell).unwrap_or(0))
+                }
+                ColumnRef::Complex(collection) => {
+                    let live = || {
+                        let all = collection.elements();
+                        all.filter_map(|(path, cell)| Some(path.len() + bytes(&cell)?))
+                    };
+                    cell_bytes = live().fold(cell_bytes, usize::max);
+                    elements = elements.max(live().count());
+                }
+            }
+        }
+    }
+    // What is too large can always be deleted.
+    let rows = update
+        .rows
+        .iter()
+        .filter(|(_, row)| row.as_ref().is_live(Seconds(0)));
+    [
+        (update.encoded_len(), MEGABYTE, "bytes to a partition"),
+        (row_bytes, MEGABYTE, "bytes to a row"),
+        (cell_bytes, MEGABYTE, "bytes to a cell"),
+        (rows.count(), 1, "rows"),
+        (elements, 1, "elements"),
+    ]
+}
+
+impl Guardrails {
+    /// Whether a conditional update draws no warning on its sizes, whatever its calculations yield.
+    #[must_use]
+    pub fn allow_sizes_of(&self, table: &Table, conditional: &ConditionalUpdate) -> bool {
+        /// A row with one number of a fixed width takes fewer bytes beside its key.
+        const ROW_BYTES: usize = 128;
+        let mut bytes = 0;
+        for Calculation { row, column, .. } in &conditional.calculations {
+            let ty = table.column_by_number(*column).map(|column| &column.ty);
+            if matches!(ty, Some(CqlType::Varint | CqlType::Decimal)) {
+                return false;
+            }
+            bytes += ROW_BYTES + row.as_deref().map_or(0, <[u8]>::len);
+        }
+        let calculated = [bytes, bytes, bytes, conditional.calculations.len(), 0];
+        let sizes = sizes_of(&conditional.update).into_iter().zip(calculated);
+        sizes
+            .zip(self.large_data)
+            .all(|(((size, unit, _), more), limit)| {
+                limit.is_none_or(|(_, most)| (size + more) as u64 <= u64::from(most) * unit / 2)
+            })
+    }
 }
 
 /// Checks one statement against the guardrails.
@@ -249,46 +316,7 @@ impl GuardrailCheck<'_> {
     /// # Errors
     /// The guardrail that forbids it; clients get `INVALID`.
     pub fn sizes(&mut self, mutation: &Mutation) -> Result<(), GuardrailViolation> {
-        const MEGABYTE: u64 = 1 << 20;
-        let update = &mutation.update;
-        let bytes = |cell: &CellRef<'_>| cell.live_value(Seconds(0)).map(<[u8]>::len);
-        let (mut row_bytes, mut cell_bytes, mut elements) = (0, 0, 0);
-        for row in update
-            .rows
-            .iter()
-            .map(|(_, row)| row)
-            .chain(&update.static_row)
-        {
-            row_bytes = row_bytes.max(row.as_bytes().len());
-            for (_, column) in row.as_ref().cells() {
-                match column {
-                    ColumnRef::Simple(cell) => {
-                        // A tombstone has no value.
-                        cell_bytes = cell_bytes.max(bytes(&cell).unwrap_or(0))
-                    }
-                    ColumnRef::Complex(collection) => {
-                        let live = || {
-                            let all = collection.elements();
-                            all.filter_map(|(path, cell)| Some(path.len() + bytes(&cell)?))
-                        };
-                        cell_bytes = live().fold(cell_bytes, usize::max);
-                        elements = elements.max(live().count());
-                    }
-                }
-            }
-        }
-        // What is too large can always be deleted.
-        let rows = update
-            .rows
-            .iter()
-            .filter(|(_, row)| row.as_ref().is_live(Seconds(0)));
-        let sizes = [
-            (update.encoded_len(), MEGABYTE, "bytes to a partition"),
-            (row_bytes, MEGABYTE, "bytes to a row"),
-            (cell_bytes, MEGABYTE, "bytes to a cell"),
-            (rows.count(), 1, "rows"),
-            (elements, 1, "elements"),
-        ];
+        let sizes = sizes_of(&mutation.update);
         for ((size, unit, what), limit) in sizes.into_iter().zip(self.guardrails.large_data) {
             let Some((option, most)) = limit else {
                 continue;

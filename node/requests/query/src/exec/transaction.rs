@@ -156,14 +156,12 @@ impl TransactionRequest {
         )
     }
 
-    /// What the leader of its only partition can evaluate in its place. Guardrails on sizes need the mutations of an evaluation.
+    /// What the leader of its only partition can evaluate in its place.
     pub(super) fn for_leader(&self, state: &ShardView) -> Option<(Arc<Table>, ConditionalUpdate)> {
         let [(table, _)] = self.keys.writes.as_slice() else {
             return None;
         };
-        if table.options.large_data_guardrails_enabled
-            || !Coordinator::can_transact_on_leader(state, table)
-        {
+        if !Coordinator::can_transact_on_leader(state, table) {
             return None;
         }
         Some((Arc::clone(table), self.bound.as_conditional(&self.keys)?))
@@ -174,7 +172,16 @@ impl TransactionRequest {
         if writing.reply.responder.wants_routing {
             writing.reply.routing = self.routing(&writing);
         }
-        let for_leader = self.for_leader(&writing.state);
+        // A guardrail on sizes warns or rejects only if the conditions hold, so it needs an evaluation here.
+        let for_leader = self.for_leader(&writing.state).filter(|(table, update)| {
+            !table.options.large_data_guardrails_enabled
+                || writing
+                    .clients
+                    .policy
+                    .load()
+                    .guardrails
+                    .allow_sizes_of(table, update)
+        });
         let Self {
             statement,
             bound,

@@ -142,6 +142,21 @@ fn the_leader_captures_a_transaction_in_one_round_trip() {
 }
 
 #[test]
+fn guardrails_on_sizes_cost_a_small_transaction_no_round_trip() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let (node, key) = (bank.node(3), bank.from);
+        let alter = "ALTER TABLE k.t WITH large_data_guardrails_enabled = true";
+        node.run(Quorum, alter).await;
+        sleep(SECOND).await;
+        let forwarded = || node.node.shared.strong.counters().forwarded.get();
+        let before = forwarded();
+        assert_eq!(node.run(Quorum, &withdraw(key, 3, "a.v")).await, [10]);
+        assert_eq!(forwarded(), before + 1);
+    });
+}
+
+#[test]
 fn transactions_with_and_without_locks_lose_no_update() {
     run(1, async {
         let bank = Bank::new(InjectedBugs::NONE).await;
