@@ -8,7 +8,7 @@
 //! A flush locks the exact tokens of its memtable. Shards own different tokens however a table is divided among them, so
 //! their flushes overlap only after a tablet has moved. Comparing two sets skips the stretches that only one of them has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -38,7 +38,7 @@ const fn metadata_lock(number: i64) -> SpaceRange {
 }
 
 /// The tokens that a job writes. A token includes the postings and the tombstone GC index entries of its partitions.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct LockSet {
     /// They ascend. A memtable has up to millions, which would take twice the memory as ranges.
     tokens: Vec<SpaceToken>,
@@ -200,6 +200,30 @@ impl RangeLocks {
             request,
         }
     }
+
+    /// As [`request`](Self::request), but it locks whole each of the `spaces` that the set touches.
+    ///
+    /// Those are the spaces with a vector index, so it looks at them again once the request has its place. The build of an
+    /// index that is created later waits for this lock, and nobody changes lists before that build has begun.
+    pub(crate) fn request_whole(
+        &self,
+        mut set: LockSet,
+        spaces: impl Fn() -> BTreeSet<Space>,
+        waker: &Waker,
+    ) -> RangeLock {
+        let mut known = spaces();
+        // Only a new index leads to another round.
+        loop {
+            known.retain(|space| set.touches(*space));
+            let whole = known.iter().copied().map(SpaceRange::whole);
+            let lock = self.request(set.with_ranges(whole), waker);
+            let (asked, now) = (&lock.request.set, spaces());
+            if !now.difference(&known).any(|space| asked.touches(*space)) {
+                return lock;
+            }
+            (set, known) = (asked.clone(), now);
+        }
+    }
 }
 
 /// A lock that is held or awaited. Dropping it ends either.
@@ -235,7 +259,7 @@ impl Drop for RangeLock {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
+    use std::cell::OnceCell;
 
     use node_env::spawn::StepSpawn;
     use node_env::{Loop, LoopPoll, Phase, Priority, Rng as _, SeededRng, Spawn as _};
@@ -243,6 +267,14 @@ mod tests {
     use super::*;
 
     const SPACE: Space = Space(1025);
+
+    struct Idle;
+
+    impl Loop for Idle {
+        fn poll(&mut self, _: Phase) -> LoopPoll {
+            LoopPoll::Idle
+        }
+    }
 
     fn range(first: i64, last: i64) -> SpaceRange {
         SpaceRange {
@@ -281,12 +313,6 @@ mod tests {
 
     #[test]
     fn conflicting_requests_are_granted_in_their_order() {
-        struct Idle;
-        impl Loop for Idle {
-            fn poll(&mut self, _: Phase) -> LoopPoll {
-                LoopPoll::Idle
-            }
-        }
         let (spawn, locks) = (StepSpawn::new(SeededRng::new(1)), RangeLocks::default());
         let worker = spawn.dedicated("worker", Priority::Foreground, Box::new(Idle));
         let lock =
@@ -302,5 +328,37 @@ mod tests {
         assert!(!fourth.is_granted());
         drop(second);
         assert!(fourth.is_granted());
+    }
+
+    #[test]
+    fn a_job_locks_the_space_of_an_index_that_is_created_just_before_its_request() {
+        let (spawn, locks) = (StepSpawn::new(SeededRng::new(1)), RangeLocks::default());
+        let worker = spawn.dedicated("worker", Priority::Foreground, Box::new(Idle));
+        let (waker, flush) = (worker.waker(), OnceCell::new());
+        // After the job's first look the index is built, and a flush of other tokens begins.
+        let spaces = || {
+            let seen = BTreeSet::from_iter(flush.get().map(|_| SPACE));
+            flush.get_or_init(|| locks.request(LockSet::of_ranges([range(9, 9)]), &waker));
+            seen
+        };
+        let job = locks.request_whole(LockSet::of_ranges([range(0, 5)]), spaces, &waker);
+        assert!(!job.is_granted());
+        drop(flush);
+        assert!(job.is_granted());
+    }
+
+    #[test]
+    fn a_build_waits_for_a_job_that_was_waiting_when_its_index_was_created() {
+        let (spawn, locks) = (StepSpawn::new(SeededRng::new(1)), RangeLocks::default());
+        let worker = spawn.dedicated("worker", Priority::Foreground, Box::new(Idle));
+        let lock = |token, indexed: Option<Space>| {
+            let set = LockSet::of_ranges([range(token, token)]);
+            locks.request_whole(set, || BTreeSet::from_iter(indexed), &worker.waker())
+        };
+        let (holder, job, build) = (lock(0, None), lock(0, None), lock(9, Some(SPACE)));
+        drop(holder);
+        assert!(job.is_granted() && !build.is_granted());
+        drop(job);
+        assert!(build.is_granted());
     }
 }

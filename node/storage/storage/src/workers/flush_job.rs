@@ -1,5 +1,6 @@
 //! The jobs of the flush workers, and what each of them locks.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -20,7 +21,6 @@ use crate::garbage::tombstone_gc::{GcJob, GcPlan, TombstoneGc};
 use crate::index_build::{IndexBuilder, SliceJob, SlicePlan};
 use crate::layout::key::{FRONT, SpaceToken, parse_space_token};
 use crate::memtable::{Memtable, Origin};
-use crate::space::SpaceRange;
 
 /// Work that has not begun. It takes its snapshot and its rules only when it has its lock.
 pub(super) enum Job {
@@ -43,7 +43,7 @@ impl Job {
         if !context.is_concurrent {
             return LockSet::everything();
         }
-        let set = match self {
+        match self {
             Self::Flush(_) if injected_bug!(context.bugs, OperandWithoutRangeLock) => {
                 LockSet::default()
             }
@@ -60,15 +60,17 @@ impl Job {
             Self::EraseOutdated(keys) => {
                 LockSet::between(token_of(&keys.start), token_of(&keys.end))
             }
-            Self::RewriteMetadata(_) | Self::TrainDictionary => {
-                return LockSet::of_ranges([DICTIONARIES]);
-            }
+            Self::RewriteMetadata(_) | Self::TrainDictionary => LockSet::of_ranges([DICTIONARIES]),
             Self::TombstoneGc(_, plan) => plan.lock_set(),
             Self::IndexSlice(_, plan) => plan.lock_set(),
-        };
+        }
+    }
+
+    /// The spaces that it must lock whole if it writes any of their tokens.
+    pub(super) fn whole_spaces(&self, context: &FlushContext) -> BTreeSet<Space> {
         // The flush of a shard locks the lists of a vector index only when it has merged its rows.
         if matches!(self, Self::Flush(memtable) if matches!(memtable.origin(), Origin::Log(_))) {
-            return set;
+            return BTreeSet::new();
         }
         // Those lists mix all tokens. An index that nobody has described yet may be one.
         let indexes = context.catalogs.indexes.load();
@@ -77,8 +79,7 @@ impl Job {
             Some((_, index)) => index.vector().is_some(),
             None => !indexes.is_dropped(*id),
         });
-        let spaces = Vec::from_iter(spaces.map(|id| id.space).filter(|one| set.touches(*one)));
-        set.with_ranges(spaces.into_iter().map(SpaceRange::whole))
+        spaces.map(|id| id.space).collect()
     }
 
     /// The disk space that it needs from the reserve; `None` for background work, which waits for space instead.

@@ -108,7 +108,8 @@ impl FlushLoop {
 
     fn lock_for(&self, job: &Job) -> RangeLock {
         let set = job.lock_set(&self.context);
-        self.shared.locks.request(set, self.waker())
+        let spaces = || job.whole_spaces(&self.context);
+        self.shared.locks.request_whole(set, spaces, self.waker())
     }
 
     fn list_lock_for(&self, job: &dyn FlushJob) -> Option<RangeLock> {
