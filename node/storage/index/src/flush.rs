@@ -48,6 +48,9 @@ const COMPARISONS_PER_YIELD: u64 = 1 << 14;
 /// A build of a vector index ends its slice at so many vectors: about half a second.
 const SLICE_VECTORS: usize = 8_192;
 
+/// The keys of one index have 32-bit offsets. Only an allowance lets a merge come this far.
+const KEYS_BYTES_MAX: usize = 1 << 31;
+
 /// A put or delete that waits.
 struct Change {
     /// The first bytes of its key, which decide most comparisons.
@@ -321,7 +324,7 @@ impl PostingsBuffer {
                     continue;
                 }
                 self.borrow_memory();
-                if self.put_bytes > self.bytes_max() {
+                if self.is_full(id) {
                     self.skip_from(id, key);
                 } else {
                     self.add(id, (&table, index), &row, older, newer);
@@ -346,6 +349,11 @@ impl PostingsBuffer {
 
     fn bytes_max(&self) -> usize {
         self.catalog.share_bytes * (1 + self.borrowed.len()) + self.allowance_bytes
+    }
+
+    fn is_full(&self, id: IndexId) -> bool {
+        let has_too_many_keys = |changes: &Changes| changes.keys.len() > KEYS_BYTES_MAX;
+        self.put_bytes > self.bytes_max() || self.changes.get(&id).is_some_and(has_too_many_keys)
     }
 
     /// Takes the shares that it needs, as far as other merges have left any.

@@ -1,4 +1,4 @@
-//! How concurrent merges move a mark.
+//! How concurrent merges move a mark, and when a merge is full.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use cql_types::{Space, Token};
 use node_env::InjectedBugs;
 use node_layout::key::{SpaceToken, first_key};
 
-use super::PostingsBuffer;
+use super::{KEYS_BYTES_MAX, PostingsBuffer};
 use crate::catalog::{IndexBudget, IndexCatalog};
 use crate::layout::IndexId;
 use crate::mark::Mark;
@@ -94,4 +94,15 @@ fn a_build_that_starts_over_forgets_what_was_built_ahead() {
     finish(restart);
     finish(slice_up_to(&catalog, 0));
     assert_eq!(mark(&catalog), Mark::stale_from(&key(0)));
+}
+
+#[test]
+fn no_allowance_lets_keys_outgrow_their_offsets() {
+    let mut flush = PostingsBuffer::new(&built_ahead(), InjectedBugs::NONE);
+    flush.allowance_bytes = 16 << 30;
+    flush.put_bytes = KEYS_BYTES_MAX + 1;
+    assert!(!flush.is_full(ID), "vectors have no offsets");
+    // Nothing touches these pages, so they take no memory.
+    flush.changes.entry(ID).or_default().keys = vec![0; KEYS_BYTES_MAX + 1];
+    assert!(flush.is_full(ID));
 }
