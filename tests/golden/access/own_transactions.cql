@@ -98,7 +98,7 @@ UPDATE system.config SET value = '2' WHERE name = 'large_collection_elements_fai
 BEGIN TRANSACTION LET x = (SELECT * FROM t WHERE k = 1); UPDATE other SET l = [x.v, x.v, x.v] WHERE k = 1; COMMIT TRANSACTION;
 -- error INVALID: A write of 3 elements is forbidden by the guardrail large_collection_elements_fail_threshold [errors#limit]
 BEGIN TRANSACTION UPDATE other SET l = [1, 2, 3] WHERE k = 1; COMMIT TRANSACTION;
---- error INVALID: A write of 3 elements is forbidden by the guardrail large_collection_elements_fail_threshold [errors#limit]
+-- error INVALID: A write of 3 elements is forbidden by the guardrail large_collection_elements_fail_threshold [errors#limit]
 UPDATE system.config SET value = 'ALL' WHERE name = 'write_consistency_levels_warned';
 -- ok
 UPDATE system.config SET value = 'TWO' WHERE name = 'write_consistency_levels_disallowed';

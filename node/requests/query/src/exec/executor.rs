@@ -585,7 +585,15 @@ impl Executor {
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         let run = |bound, out: &mut BytesMut| self.run_bound(responder, state, bound, out);
-        explain::explain(&self.completer, responder, explain, bound, run, out)
+        explain::explain(
+            &self.completer,
+            &self.clients,
+            responder,
+            explain,
+            bound,
+            run,
+            out,
+        )
     }
 
     /// Executes a statement that uses no bound values.

@@ -15,6 +15,7 @@ use super::completion::Completer;
 use super::explain_path::{UNBOUND, path_lines};
 use super::outcome::Outcome;
 use super::read_reply::write_cells;
+use crate::clients::Clients;
 use crate::responder::Responder;
 use crate::response::{Response, is_error};
 use crate::statement::Explain;
@@ -25,6 +26,7 @@ const WASTE: u64 = 10;
 /// Responds with the plan, its replicas and its path. With ANALYZE, `run` executes the statement under a trace.
 pub(super) fn explain(
     completer: &Completer,
+    clients: &Clients,
     responder: Responder,
     explain: Arc<Explain>,
     bound: Option<Bound>,
@@ -42,7 +44,7 @@ pub(super) fn explain(
     lines.extend(
         bound
             .iter()
-            .flat_map(|bound| path_lines(&completer.coordinator, bound)),
+            .flat_map(|bound| path_lines(&completer.coordinator, clients, bound)),
     );
     let bound = bound.filter(|_| explain.analyzes);
     let write = move |lines: &[String], out: &mut BytesMut| {

@@ -11,13 +11,18 @@ use node_coordinator::{Coordinator, ShardView, can_aggregate_in_parallel, plan_l
 use super::bound::Bound;
 use super::read::read_level;
 use super::write_reply::WriteReply;
+use crate::clients::Clients;
 
 /// The row for a statement whose markers have no values.
 pub(super) const UNBOUND: &str =
     "path: depends on the values of the markers, which select the tablets, shards and rows";
 
 /// The paths that a statement would take if this shard ran it now, in their order.
-pub(super) fn path_lines(coordinator: &Coordinator, bound: &Bound) -> Vec<String> {
+pub(super) fn path_lines(
+    coordinator: &Coordinator,
+    clients: &Clients,
+    bound: &Bound,
+) -> Vec<String> {
     let state = &coordinator.state();
     match bound {
         Bound::Read(read) => {
@@ -35,7 +40,7 @@ pub(super) fn path_lines(coordinator: &Coordinator, bound: &Bound) -> Vec<String
             ]
         }
         Bound::Write(_, reply, writes) => write_lines(coordinator, state, reply, writes),
-        Bound::Transaction(_, request) if request.for_leader(state).is_some() => {
+        Bound::Transaction(_, request) if request.for_leader(state, clients).is_some() => {
             vec![
                 "path: a transaction that its Raft leader evaluates, committed in one Raft entry"
                     .to_owned(),

@@ -157,14 +157,26 @@ impl TransactionRequest {
     }
 
     /// What the leader of its only partition can evaluate in its place.
-    pub(super) fn for_leader(&self, state: &ShardView) -> Option<(Arc<Table>, ConditionalUpdate)> {
+    pub(super) fn for_leader(
+        &self,
+        state: &ShardView,
+        clients: &Clients,
+    ) -> Option<(Arc<Table>, ConditionalUpdate)> {
         let [(table, _)] = self.keys.writes.as_slice() else {
             return None;
         };
         if !Coordinator::can_transact_on_leader(state, table) {
             return None;
         }
-        Some((Arc::clone(table), self.bound.as_conditional(&self.keys)?))
+        let update = self.bound.as_conditional(&self.keys)?;
+        // A guardrail on sizes warns or rejects only if the conditions hold, so it needs an evaluation here.
+        let is_allowed = !table.options.large_data_guardrails_enabled
+            || clients
+                .policy
+                .load()
+                .guardrails
+                .allow_sizes_of(table, &update);
+        is_allowed.then(|| (Arc::clone(table), update))
     }
 
     pub(super) fn run(self, mut writing: WriteExecution) -> Result<Outcome, ErrorBody> {
@@ -172,16 +184,7 @@ impl TransactionRequest {
         if writing.reply.responder.wants_routing {
             writing.reply.routing = self.routing(&writing);
         }
-        // A guardrail on sizes warns or rejects only if the conditions hold, so it needs an evaluation here.
-        let for_leader = self.for_leader(&writing.state).filter(|(table, update)| {
-            !table.options.large_data_guardrails_enabled
-                || writing
-                    .clients
-                    .policy
-                    .load()
-                    .guardrails
-                    .allow_sizes_of(table, update)
-        });
+        let for_leader = self.for_leader(&writing.state, &writing.clients);
         let Self {
             statement,
             bound,

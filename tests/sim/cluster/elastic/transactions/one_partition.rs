@@ -1,8 +1,11 @@
 //! Transactions that the leader of their only partition evaluates.
 
+use std::sync::Arc;
+
 use cql_types::Consistency::Quorum;
 use futures_util::future::join_all;
 use node_env::InjectedBugs;
+use node_query::Policy;
 use tokio::time::sleep;
 
 use super::super::SECOND;
@@ -153,6 +156,29 @@ fn guardrails_on_sizes_cost_a_small_transaction_no_round_trip() {
         let before = forwarded();
         assert_eq!(node.run(Quorum, &withdraw(key, 3, "a.v")).await, [10]);
         assert_eq!(forwarded(), before + 1);
+    });
+}
+
+#[test]
+fn explain_names_the_lock_that_a_guardrail_needs() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let (node, statement) = (bank.node(3), withdraw(bank.from, 1, "a.v"));
+        let alter = "ALTER TABLE k.t WITH large_data_guardrails_enabled = true";
+        node.run(Quorum, alter).await;
+        sleep(SECOND).await;
+        let explain = format!("EXPLAIN {statement}");
+        for (rows, path) in [(2, "its Raft leader evaluates"), (1, "locks 1 partition")] {
+            let published = &node.node.shared.clients.policy;
+            let mut policy = Policy::clone(&published.load());
+            Arc::make_mut(&mut policy.guardrails).large_data[3] =
+                Some(("rows_count_fail_threshold", rows));
+            published.publish(policy);
+            let cells = answer(node, &explain).await.unwrap().into_iter().flatten();
+            let plan = String::from_utf8(cells.flatten().flatten().collect()).unwrap();
+            assert!(plan.contains(path), "{plan}");
+            assert_eq!(node.warnings(&statement).await.is_empty(), rows == 2);
+        }
     });
 }
 
