@@ -108,7 +108,7 @@ impl Member {
         self.state().local.host_id
     }
 
-    async fn run(&self, level: Consistency, statement: &str) -> Vec<i32> {
+    pub(super) async fn run(&self, level: Consistency, statement: &str) -> Vec<i32> {
         let response = self.request(level, statement).await;
         response.unwrap_or_else(|error| panic!("{statement:.100} on node {}: {error}", self.number))
     }

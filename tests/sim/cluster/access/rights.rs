@@ -3,7 +3,10 @@
 use std::time::Duration;
 
 use cql_protocol::ErrorCode;
+use cql_types::Consistency::Quorum;
+use futures_util::future::join_all;
 use messina_sim::machine::Client;
+use node_env::injection::Action;
 use tokio::time::{sleep, timeout};
 
 use super::{audit, cluster, texts};
@@ -155,6 +158,59 @@ fn a_waiting_poll_gets_no_row_that_its_role_may_not_see_any_more() {
             assert_eq!(code, expected, "{change}");
         });
     }
+}
+
+#[rstest::rstest]
+#[case::permission("REVOKE SELECT ON k.cards FROM ann", true)]
+#[case::mask("REVOKE UNMASK ON k.cards FROM ann", true)]
+#[case::no_result("REVOKE SELECT ON k.cards FROM ann", false)]
+fn an_applied_transaction_withholds_rows_and_never_claims_to_have_failed(
+    #[case] change: &str,
+    #[case] has_result: bool,
+) {
+    let select = if has_result { "SELECT r.card;" } else { "" };
+    // With so many conditions, the leader returns the row in either case.
+    let statement = format!(
+        "BEGIN TRANSACTION LET r = (SELECT * FROM k.cards WHERE p = 1); {select} IF {} THEN \
+         UPDATE k.cards USING TIMEOUT 20s SET v += 1 WHERE p = 1; END IF COMMIT TRANSACTION",
+        ["r.v >= 0"; 9].join(" AND ")
+    );
+    run(1, async {
+        let (_network, members) = cluster(3).await;
+        let mut admin = members[0].node.connect(0).await.unwrap();
+        create_cards(&mut admin).await;
+        admin.query("GRANT UNMASK ON k.cards TO ann").await.unwrap();
+        sleep(Duration::from_secs(5)).await;
+        let insert = "INSERT INTO k.cards (p, card, v) VALUES (1, '4111', 0)";
+        admin.query(insert).await.unwrap();
+        let mut clients = Vec::new();
+        for member in &members {
+            clients.push(member.node.log_in(0, "ann").await.unwrap());
+            let delay = Action::Delay(Duration::from_secs(3));
+            member.inject("rpc_send_tablet_operation", delay);
+        }
+        let requests = join_all(clients.iter_mut().map(|ann| ann.query(&statement)));
+        let (responses, ()) = tokio::join!(requests, async {
+            sleep(Duration::from_secs(1)).await;
+            admin.query(change).await.unwrap();
+        });
+        // The client of the leader has its response before the change.
+        let errors = Vec::from_iter(responses.into_iter().filter_map(Result::err));
+        assert_eq!(errors.len(), if has_result { 2 } else { 0 });
+        for error in errors {
+            let text = error.to_string();
+            assert_eq!(error.code(), Some(ErrorCode::WriteTimeout), "{text}");
+            assert!(
+                text.contains("is applied") && !text.contains("repeat"),
+                "{text}"
+            );
+        }
+        for member in &members {
+            member.end_injections();
+        }
+        let read = "SELECT v FROM k.cards WHERE p = 1";
+        assert_eq!(members[0].run(Quorum, read).await, [3]);
+    });
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! `BEGIN TRANSACTION`: admits its keys, has the coordinator run it, and responds.
 //!
-//! The response is encoded during the evaluation, so a transaction whose result cannot be sent writes nothing.
+//! Under locks, the response is encoded during the evaluation, so a transaction whose result cannot be sent writes nothing.
+//! If a leader evaluates it, the response is encoded after the write.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -306,13 +307,10 @@ impl Evaluator {
     fn of_leader(&self, evaluation: &Evaluation, keys: &TransactionKeys) -> Evaluated {
         let warnings = self.warnings(evaluation.rows, evaluation.tombstones);
         let mut response = self.encode_decision(evaluation, keys, &warnings);
-        // Any other error would say that nothing was written.
+        // The code and the message of that error would say that nothing was written.
         if evaluation.is_applied {
-            response = response.map_err(|error| {
-                let message = format!(
-                    "the transaction is applied, but its result cannot be sent: {}",
-                    error.message
-                );
+            response = response.map_err(|_| {
+                let message = "the transaction is applied, but its result cannot be sent; check the login and the permissions of the role".to_owned();
                 failure::unknown_write(message, self.reply.options.level, WriteType::Cas)
             });
         }
@@ -401,7 +399,7 @@ impl Evaluator {
         } = &self.reply;
         let (is_applied, found) = (evaluation.is_applied, evaluation.found.as_deref());
         // It is too late to refuse a write, but not to withhold rows.
-        if (!is_applied || found.is_some())
+        if (!is_applied || found.is_some() && self.statement.plan.has_result())
             && let Some(rights) = rights
         {
             rights.readmit_transaction(&self.statement.plan, &self.bound)?;
