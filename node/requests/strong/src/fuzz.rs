@@ -3,8 +3,12 @@
 #[cfg(test)]
 mod transactions;
 
+use std::sync::Arc;
+
 use bytes::Bytes;
-use cql_types::WriteTime;
+use cql_mutation::{ConditionalUpdate, PartitionUpdate, Partitions, ReadCommand};
+use cql_schema::Table;
+use cql_types::{CqlType, PartitionKey, Seconds, WriteTime};
 use node_transactions::TransactionId;
 
 use crate::command::{Command, Machine};
@@ -12,6 +16,25 @@ use crate::envelope::Envelope;
 use crate::operation::{FlushRequest, MergeRequest, Operation};
 use crate::request;
 use crate::transaction::step::Step;
+
+/// A transaction whose response has rows. No bytes are both a request and its response.
+fn returning_transaction() -> Option<Operation> {
+    let table = Table::builder("k", "t")
+        .partition_key("p", CqlType::Int)
+        .build()
+        .ok()?;
+    let key = PartitionKey::from_components(&[b"key"]).ok()?;
+    Some(Operation::Conditional(Arc::new(ConditionalUpdate {
+        read: ReadCommand::all_of(&table, Partitions::Keys(vec![key.clone()]), Seconds(1)),
+        key,
+        conditions: Vec::new(),
+        lists: Vec::new(),
+        calculations: Vec::new(),
+        update: PartitionUpdate::default(),
+        is_transaction: true,
+        returns_rows: true,
+    })))
+}
 
 /// Reads any bytes as an entry, a snapshot, a message, a request and a response. What is accepted must survive another encoding.
 ///
@@ -43,6 +66,7 @@ pub fn tablet_raft(bytes: &[u8]) {
         TransactionId(1),
         Step::Query(WriteTime(0)),
     ));
+    operations.extend(returning_transaction());
     let is_one_way = request::is_one_way(bytes);
     if let Ok((header, token, operation)) = request::decode(bytes) {
         let is_forget = matches!(operation, Operation::Transaction(_, Step::Forget { .. }));
@@ -64,16 +88,16 @@ pub fn tablet_raft(bytes: &[u8]) {
 
 #[cfg(test)]
 mod tests {
-    use cql_mutation::{ClusteringKey, CounterUpdate, Mutation, PartitionUpdate, RowBuilder};
-    use cql_schema::{ColumnNumber, Table};
-    use cql_types::{CqlType, PartitionKey, Token, Uuid};
+    use cql_mutation::{ClusteringKey, CounterUpdate, Mutation, RowBuilder};
+    use cql_schema::ColumnNumber;
+    use cql_types::{Token, Uuid};
     use node_env::{Rng as _, SeededRng};
     use node_raft::GroupId;
 
     use super::*;
     use crate::command::{Fence, Split, Writes};
     use crate::envelope::{Content, Versions};
-    use crate::operation::{FrozenLog, LogEnd, Outcome};
+    use crate::operation::{Evaluation, FrozenLog, LogEnd, Outcome};
     use crate::request::Header;
 
     fn examples() -> Vec<Vec<u8>> {
@@ -205,10 +229,26 @@ mod tests {
             .collect()
     }
 
+    /// The response to a transaction that returns rows.
+    fn returned_rows() -> Vec<u8> {
+        let operation = returning_transaction().unwrap();
+        let outcome = Outcome::Evaluated(Evaluation {
+            is_applied: true,
+            rows: 1,
+            rows_scanned: 2,
+            tombstones: 3,
+            found: Some(Box::default()),
+        });
+        let response = request::encode_response(Ok(outcome.clone()));
+        let decoded = request::decode_response(&response, &operation);
+        assert_eq!(decoded.unwrap(), outcome);
+        response.to_vec()
+    }
+
     #[test]
     fn damaged_bytes_are_refused_or_survive_another_encoding() {
         let mut rng = SeededRng::new(1);
-        for example in examples() {
+        for example in examples().into_iter().chain([returned_rows()]) {
             for length in 0..=example.len() {
                 tablet_raft(&example[..length]);
             }

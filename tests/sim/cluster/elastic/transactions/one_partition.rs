@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cql_protocol::ErrorCode;
 use cql_types::Consistency::Quorum;
 use futures_util::future::join_all;
 use node_env::InjectedBugs;
@@ -10,7 +11,7 @@ use tokio::time::sleep;
 
 use super::super::SECOND;
 use super::super::strong::answer;
-use super::{AFTER, Bank, select, set, transaction};
+use super::{AFTER, BEFORE, Bank, select, set, transaction};
 use crate::machine::run;
 
 fn int(value: i32) -> Vec<u8> {
@@ -141,6 +142,27 @@ fn the_leader_captures_a_transaction_in_one_round_trip() {
         let mut log = node.run(Quorum, "SELECT v FROM k.t_scylla_cdc_log").await;
         log.sort_unstable();
         assert_eq!(log, [1, 7, 7, 10]);
+    });
+}
+
+#[test]
+fn the_images_of_cdc_count_toward_the_limit_of_a_transaction() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let (node, key, text) = (bank.node(3), bank.from, "x".repeat(100_000));
+        node.run(Quorum, "ALTER TABLE k.t ADD m map<int, text>")
+            .await;
+        sleep(SECOND).await;
+        for element in 0..11 {
+            let update = format!("UPDATE k.t SET m[{element}] = '{text}' WHERE p = {key}");
+            node.run(Quorum, &update).await;
+        }
+        let alter = "ALTER TABLE k.t WITH cdc = {'enabled': true, 'preimage': true}";
+        node.run(Quorum, alter).await;
+        sleep(5 * SECOND).await;
+        let delete = transaction(&format!("DELETE FROM k.t WHERE p = {key};"));
+        assert_eq!(answer(node, &delete).await, Err(Some(ErrorCode::Invalid)));
+        assert_eq!(bank.balances().await, BEFORE);
     });
 }
 
