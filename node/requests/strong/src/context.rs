@@ -112,6 +112,8 @@ pub(crate) struct Context {
     pub(crate) scheduler: Rc<Scheduler>,
     pub(crate) large_reads: Rc<Semaphore>,
     pub(crate) copies: Rc<Semaphore>,
+    /// A permit for each byte of the rows that wait for a barrier or an entry in the groups of this shard.
+    pub(crate) row_memory: Arc<Semaphore>,
     /// The bytes of the transactions' records in the groups that this shard leads.
     pub(crate) record_bytes: Rc<Cell<usize>>,
     /// The latest archive time of a transaction on this shard, with which a merged tablet begins.

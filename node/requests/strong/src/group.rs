@@ -200,6 +200,17 @@ impl Group {
         }
     }
 
+    /// Frees the rows that nobody waits for. Without a quorum, they would keep the other groups from the memory of the shard.
+    pub(crate) fn drop_abandoned_rows(&mut self) {
+        for proposal in &mut self.proposals {
+            for (_, responder, outcome) in &mut proposal.batch.waiters {
+                if responder.release_if_abandoned() {
+                    *outcome = Outcome::Done;
+                }
+            }
+        }
+    }
+
     pub(crate) fn wake(&mut self, cx: &mut Context) {
         self.ticks.idle = 0;
         cx.driver.wake(self.id);

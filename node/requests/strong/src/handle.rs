@@ -45,25 +45,48 @@ pub(crate) struct Request {
 }
 
 /// Dropping it leaves the outcome unknown.
-pub(crate) struct Responder(oneshot::Sender<Response>);
+pub(crate) struct Responder {
+    sender: oneshot::Sender<Response>,
+    /// The share of its shard's memory that the rows of its response take until that is sent.
+    memory: Option<OwnedSemaphorePermit>,
+}
 
 impl Responder {
+    const fn new(sender: oneshot::Sender<Response>) -> Self {
+        Self {
+            sender,
+            memory: None,
+        }
+    }
+
+    /// Charges the rows of its response to a budget of bytes, or returns false if that has no room for them.
+    pub(crate) fn reserve(&mut self, bytes: usize, budget: &Arc<Semaphore>) -> bool {
+        let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+        self.memory = Arc::clone(budget).try_acquire_many_owned(bytes).ok();
+        self.memory.is_some()
+    }
+
     /// Returns a responder that nobody waits for.
     pub(crate) fn abandoned() -> Self {
-        Self(oneshot::channel().0)
+        Self::new(oneshot::channel().0)
     }
 
     pub(crate) fn respond(self, response: Response) {
         // One who has given up takes no response.
-        drop(self.0.send(response));
+        drop(self.sender.send(response));
     }
 
     pub(crate) fn retry(self, leader: Option<HostId>) {
         self.respond(Err(Refusal::Retry(leader)));
     }
 
+    /// Gives its memory back if nobody waits for the rows any more. If it returns true, the caller drops them.
+    pub(crate) fn release_if_abandoned(&mut self) -> bool {
+        self.is_abandoned() && self.memory.take().is_some()
+    }
+
     pub(crate) fn is_abandoned(&self) -> bool {
-        self.0.is_closed()
+        self.sender.is_closed()
     }
 }
 
@@ -314,7 +337,7 @@ impl StrongHandle {
             operation: Arc::clone(operation),
             ticket: 0,
             share,
-            responder: Responder(sender),
+            responder: Responder::new(sender),
         });
         let shard = self.shards.get(shard.index()).ok_or(Refusal::Retry(None))?;
         match shard.events.try_send(request) {
@@ -401,7 +424,7 @@ impl StrongHandle {
             operation: Arc::clone(operation),
             ticket: 0,
             share: None,
-            responder: Responder(sender),
+            responder: Responder::new(sender),
         };
         let forward = Event::Forward(host, Box::new(request), deadline);
         let events = &self.shards.first().ok_or_else(retry)?.events;

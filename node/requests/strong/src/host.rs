@@ -41,6 +41,7 @@ use crate::receive::Receiver;
 use crate::request::Header;
 use crate::retired::spared_voter;
 use crate::survey::{Survey, has_records};
+use crate::transaction::step::READ_BYTES_MAX;
 use crate::{client, copy, dispatch, fence, log_store, rewrite, shard_move};
 
 /// An election begins after 0.6 to 1.2 s without a leader.
@@ -61,6 +62,9 @@ const EVENTS_PER_TURN: usize = 512;
 
 /// The Raft logs of a shard may take this part of what its memtables may.
 const LOG_PART: u64 = 4;
+
+/// The rows that wait for barriers and entries may take this part, and at least twice the largest read.
+const ROW_PART: u64 = 8;
 
 /// So many reads of large rows for conditions run at a time, and so many tablets are copied.
 const LARGE_READS_MAX: usize = 4;
@@ -143,6 +147,8 @@ impl GroupHost {
             .injections
             .register(&[BEFORE_MEMBERS, BEFORE_READING]);
         parts.env.injections.register(&shard_move::POINTS);
+        let row_bytes = length_usize(parts.replica.store().memtable_bytes() / ROW_PART);
+        let row_bytes = row_bytes.clamp(2 * READ_BYTES_MAX, Semaphore::MAX_PERMITS);
         let cx = Context {
             state: parts.replica.state(),
             replica: parts.replica,
@@ -169,6 +175,7 @@ impl GroupHost {
             scheduler: Rc::clone(parts.client.scheduler()),
             large_reads: Rc::new(Semaphore::new(LARGE_READS_MAX)),
             copies: Rc::new(Semaphore::new(COPIES_MAX)),
+            row_memory: Arc::new(Semaphore::new(row_bytes)),
             record_bytes: Rc::default(),
             archive_time: 0,
             overdue: Default::default(),

@@ -503,7 +503,7 @@ impl Leader {
 
     fn evaluate(
         &mut self,
-        request: Request,
+        mut request: Request,
         rows: ReadResult,
         scope: &mut Scope<'_>,
         cx: &mut Context,
@@ -542,6 +542,15 @@ impl Leader {
         }
         let now = cx.clock.expiry_seconds();
         let (outcome, update, old_rows) = request.operation.evaluate(table, rows, time, now);
+        let has_rows = request.operation.returns_rows()
+            || matches!(
+                outcome,
+                Outcome::Conditional(Ok(ConditionalResult::NotApplied(_)))
+            );
+        if has_rows && !request.responder.reserve(read_bytes, &cx.row_memory) {
+            let error = WriteError::Overloaded(WriteCause::TabletQueueFull);
+            return request.responder.respond(Err(Refusal::Failed(error)));
+        }
         let hidden = ConditionalResult::Applied {
             has_newer_cells: true,
         };

@@ -68,6 +68,8 @@ pub(crate) fn tick(group: &mut Group, cx: &mut Context) {
     };
     if position.is_leader {
         group.replicated = cx.driver.replicated(group.id);
+    } else {
+        group.drop_abandoned_rows();
     }
     if position.log_bytes >= LOG_BYTES {
         group.compact(group.replicated, cx);

@@ -196,7 +196,7 @@ impl Leader {
     /// Gives the holder of a lock its rows.
     pub(super) fn grant(
         &mut self,
-        request: Request,
+        mut request: Request,
         rows: Vec<ReadResult>,
         scope: &mut Scope<'_>,
         cx: &Context,
@@ -261,6 +261,10 @@ impl Leader {
                     return request.responder.retry(None);
                 }
                 let bytes = bytes_of(&rows);
+                if !request.responder.reserve(bytes, &cx.row_memory) {
+                    let error = WriteError::Overloaded(WriteCause::TabletQueueFull);
+                    return request.responder.respond(Err(Refusal::Failed(error)));
+                }
                 let outcome = StepOutcome::Granted(grant, rows).into();
                 return self.confirm(request, outcome, bytes, scope, cx);
             }
