@@ -24,7 +24,17 @@ pub(super) async fn strong_with(
     factor: usize,
     tablets: usize,
 ) -> Cluster {
-    let cluster = Cluster::with_bugs(bugs, nodes, factor, "DROP KEYSPACE k").await;
+    found_strong(Cluster::empty(bugs), nodes, factor, tablets).await
+}
+
+/// Gives a cluster so many more nodes, and a strongly consistent table.
+pub(super) async fn found_strong(
+    cluster: Cluster,
+    nodes: u8,
+    factor: usize,
+    tablets: usize,
+) -> Cluster {
+    let cluster = Cluster::found(cluster, nodes, factor, "DROP KEYSPACE k").await;
     let keyspace = format!(
         "CREATE KEYSPACE k WITH {} AND tablets = {{'initial': {tablets}}} AND consistency = 'global'",
         replication(factor)

@@ -19,7 +19,7 @@ use node_env::injection::Action;
 use tokio::time::sleep;
 
 use super::super::Member;
-use super::strong::strong_with;
+use super::strong::{found_strong, strong_with};
 use super::{Cluster, SECOND};
 
 const LOCK: &str = "transaction_before_lock";
@@ -74,7 +74,21 @@ impl Bank {
     }
 
     async fn with_factor(bugs: InjectedBugs, factor: usize) -> Self {
-        let cluster = strong_with(bugs, 3, factor, 4).await;
+        Self::in_cluster(strong_with(bugs, 3, factor, 4).await).await
+    }
+
+    /// A Raft entry may take half a segment, so these are larger than any transaction.
+    async fn with_large_entries() -> Self {
+        let mut cluster = Cluster::empty(InjectedBugs::NONE);
+        for number in 1..=3 {
+            let mut machine = cluster.machine(number);
+            machine.options.storage.log.segment_bytes = 4 << 20;
+            cluster.start(number, machine).await;
+        }
+        Self::in_cluster(found_strong(cluster, 0, 3, 4).await).await
+    }
+
+    async fn in_cluster(cluster: Cluster) -> Self {
         cluster.stop_balancer().await;
         let [from, to] = [1, 2].map(|number| key_led_by(cluster.node(number), "t"));
         Self::open(cluster, from, to).await

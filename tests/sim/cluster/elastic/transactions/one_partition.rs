@@ -108,7 +108,7 @@ fn a_transaction_warns_of_tombstones_with_and_without_a_lock() {
 #[test]
 fn a_transaction_that_returns_large_rows_takes_the_lock_and_is_applied_once() {
     run(1, async {
-        let bank = Bank::new(InjectedBugs::NONE).await;
+        let bank = Bank::with_large_entries().await;
         let (node, key, text) = (bank.node(3), bank.from, "x".repeat(70_000));
         node.run(Quorum, "ALTER TABLE k.t ADD large text").await;
         sleep(SECOND).await;
@@ -149,7 +149,7 @@ fn the_leader_captures_a_transaction_in_one_round_trip() {
 #[test]
 fn the_images_of_cdc_count_toward_the_limit_of_a_transaction() {
     run(1, async {
-        let bank = Bank::new(InjectedBugs::NONE).await;
+        let bank = Bank::with_large_entries().await;
         let (node, key, text) = (bank.node(3), bank.from, "x".repeat(100_000));
         node.run(Quorum, "ALTER TABLE k.t ADD m map<int, text>")
             .await;
@@ -172,7 +172,7 @@ fn the_images_of_cdc_count_toward_the_limit_of_a_transaction() {
 #[case::failed_condition(false)]
 fn a_leader_without_a_quorum_holds_only_so_many_rows(#[case] only_reads: bool) {
     run(1, async {
-        let bank = Bank::new(InjectedBugs::NONE).await;
+        let bank = Bank::with_large_entries().await;
         let (node, key, text) = (bank.node(3), bank.from, "x".repeat(100_000));
         node.run(Quorum, "ALTER TABLE k.t ADD large text").await;
         sleep(SECOND).await;
