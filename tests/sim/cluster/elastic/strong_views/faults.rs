@@ -144,11 +144,11 @@ fn views_are_repaired_after_tablets_have_lost_writes_with_their_majority() {
         let node = cluster.node(survivor);
         node.end_injections();
         sleep(5 * SECOND).await;
-        for host in hosts {
-            let ignore = BTreeSet::from_iter(hosts.into_iter().filter(|other| *other != host));
+        // The first removal excludes both nodes, and may have ended when the second is asked for.
+        for (host, ignore) in [(hosts[0], Some(hosts[1])), (hosts[1], None)] {
             let removal = NodeOperation::Remove {
                 host,
-                ignore,
+                ignore: BTreeSet::from_iter(ignore),
                 force: true.into(),
                 down: hosts.into(),
             };
