@@ -118,15 +118,14 @@ impl LogPartition {
             &[index.as_slice()],
             &mut clustering,
         );
-        let (Ok(()), Some(data), Some(term)) =
-            (encoded, table.column("data"), table.column("term"))
-        else {
-            unreachable!("an entry does not fit the table of Raft logs")
-        };
+        assert!(
+            encoded.is_ok(),
+            "an index does not fit the table of Raft logs"
+        );
         let (payload, term_bytes) = (entry.payload.encode(), entry.term.to_be_bytes());
         let mut cells = [
-            (data.number, payload.as_slice()),
-            (term.number, term_bytes.as_slice()),
+            (log::cell::DATA.number(), payload.as_slice()),
+            (log::cell::TERM.number(), term_bytes.as_slice()),
         ];
         cells.sort_unstable_by_key(|(number, _)| *number);
         let row = RowBuilder::row_of_values(Liveness::non_expiring(at), true, &cells);
