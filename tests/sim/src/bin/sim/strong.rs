@@ -231,11 +231,13 @@ pub(crate) async fn check(world: &World) {
     let second = Duration::from_secs(1);
     until("all replicas have the same rows", second, async || {
         let committed = world.request(0, Quorum, SELECT).await.ok();
-        world
-            .request_each(SELECT)
-            .await
-            .into_iter()
-            .all(|rows| Some(rows) == committed)
+        let mut are_same = committed.is_some();
+        for node in 0..world.hosts().len() {
+            // A connection that a healed fault has left stuck can make a node seem down for some seconds more.
+            let rows = world.request(node, One, SELECT).await.ok();
+            are_same &= rows == committed;
+        }
+        are_same
     })
     .await;
     until("all groups are silent", second, async || {
