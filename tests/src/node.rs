@@ -13,10 +13,11 @@
 use std::fs::File;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -35,7 +36,11 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// Ports for nodes.
 ///
 /// They are below those that systems take for outgoing connections: a client that asks such a port again and again until somebody listens would one day be connected with itself.
-const PORTS: Range<u16> = 20_000..32_000;
+/// They are also below those of the Python tests, which run at the same time and know nothing of our reservations.
+const PORTS: Range<u16> = 11_000..19_000;
+
+/// A node gets so many consecutive ports.
+const PORTS_OF_NODE: u16 = 5;
 
 /// Variables that are meant for the tests; the node would warn of options that it does not know.
 const OUR_ENVIRONMENT: [&str; 7] = [
@@ -70,34 +75,43 @@ pub struct Node {
     log: PathBuf,
 }
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct Ports {
     cql: u16,
     shard_aware: u16,
     api: u16,
     prometheus: u16,
     storage: u16,
+    /// Holds the first port for UDP, which no node uses. Without it, another test could take the ports while this
+    /// node is down, and its node would answer in place of ours.
+    _reservation: Arc<UdpSocket>,
 }
 
 impl Ports {
-    /// Ports that nobody listens on now.
+    /// Ports that nobody listens on now, and that no other test has reserved.
     fn free() -> Self {
-        let start = RandomState::new().hash_one(std::process::id());
-        let first = usize::try_from(start % u64::from(PORTS.end - PORTS.start)).unwrap_or(0);
-        let candidates = PORTS.cycle().skip(first).take(PORTS.len());
-        let mut free =
-            candidates.filter(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok());
-        let mut next = || {
-            free.next()
-                .unwrap_or_else(|| panic!("no free port in {PORTS:?}"))
-        };
-        Self {
-            cql: next(),
-            shard_aware: next(),
-            api: next(),
-            prometheus: next(),
-            storage: next(),
-        }
+        let firsts = PORTS.step_by(PORTS_OF_NODE.into());
+        let count = firsts.len();
+        let random = RandomState::new().hash_one(std::process::id());
+        let start = usize::try_from(random).unwrap_or(0) % count;
+        let mut candidates = firsts.cycle().skip(start).take(count);
+        candidates
+            .find_map(Self::reserve)
+            .unwrap_or_else(|| panic!("no free port in {PORTS:?}"))
+    }
+
+    fn reserve(first: u16) -> Option<Self> {
+        let reservation = UdpSocket::bind((Ipv4Addr::LOCALHOST, first)).ok()?;
+        (first..first + PORTS_OF_NODE)
+            .all(|port| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok())
+            .then(|| Self {
+                cql: first,
+                shard_aware: first + 1,
+                api: first + 2,
+                prometheus: first + 3,
+                storage: first + 4,
+                _reservation: Arc::new(reservation),
+            })
     }
 }
 
@@ -214,7 +228,7 @@ impl Node {
     pub fn new_peer(&self, number: u8, arguments: &[&str]) -> Self {
         let [a, b, c, _] = self.ip.octets();
         let ip = Ipv4Addr::new(a, b, c, number);
-        Self::member(&self.program, arguments, self.ports, ip, self.ip)
+        Self::member(&self.program, arguments, self.ports.clone(), ip, self.ip)
     }
 
     fn member(
@@ -718,4 +732,15 @@ async fn http(
         .ok_or_else(|| io::Error::other(format!("this is no HTTP: {response}")))?;
     let body = response.split_once("\r\n\r\n").map_or("", |(_, body)| body);
     Ok((status, body.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Ports;
+
+    #[test]
+    fn ports_stay_reserved_while_nobody_listens_on_them() {
+        let ports = Ports::free();
+        assert!(Ports::reserve(ports.cql).is_none());
+    }
 }
