@@ -22,7 +22,7 @@ from versus.scale_out.data import KEYSPACE
 FLAT_GROWTH_MAX, LINEAR_GROWTH_MAX = 3, 3 * FACTOR
 QUICK_DIVISOR = 20
 # A ratio below this multiple of the lowest so far can become the lowest once Cassandra is warm.
-CLOSE_FACTOR = 1.5
+CLOSE_FACTOR = 2
 # Both servers would otherwise log a warning for each of some operations.
 TOMBSTONES_WARN, BATCH_WARN_KIB = 100_000, 50
 

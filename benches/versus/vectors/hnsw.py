@@ -4,6 +4,7 @@ Usage: hnsw.py VECTORS REQUEST RESULTS. The first is the file of `prepare.py`, a
 """
 
 import json
+import math
 import sys
 import time
 from pathlib import Path
@@ -30,18 +31,22 @@ class Searches:
         self.bitmap = np.packbits(passes, bitorder="little")
         self.selector = faiss.IDSelectorBitmap(self.bitmap) if truth["condition"] else None
 
-    def point(self, width: int, seconds: float = 0) -> dict[str, Any]:
-        parameters = faiss.SearchParametersHNSW(efSearch=width, sel=self.selector)
+    def point(self, width: int | None, seconds: float = 0) -> dict[str, Any]:
+        """Without a width it scans the rows that pass the filter."""
+        if width is None:
+            index, parameters = faiss.downcast_index(self.index.storage), faiss.SearchParameters(sel=self.selector)
+        else:
+            index, parameters = self.index, faiss.SearchParametersHNSW(efSearch=width, sel=self.selector)
         count, cpu_s, started = 0, time.process_time(), time.monotonic()
         while count == 0 or time.monotonic() < started + seconds:
-            _, found = self.index.search(self.queries, self.limit, params=parameters)
+            _, found = index.search(self.queries, self.limit, params=parameters)
             count += len(self.queries)
         cpu_s, elapsed_s = time.process_time() - cpu_s, time.monotonic() - started
         nearest = self.truth["nearest"]
         hits = sum(len({*ids} & {*true}) for ids, true in zip(found.tolist(), nearest, strict=True))
         wanted = sum(min(self.limit, len(true)) for true in nearest)
         return {
-            "setting": f"efSearch {width}",
+            "setting": "scan" if width is None else f"efSearch {width}",
             "share": self.truth["share"],
             "recall": hits / wanted if wanted else 1.0,
             "cpu_us": cpu_s * 1e6 / count,
@@ -49,11 +54,11 @@ class Searches:
             "condition": self.truth["condition"],
         }
 
-    def narrowest(self, recall: float) -> int:
-        """The least width that reaches the recall, or else the greatest."""
+    def narrowest(self, recall: float, cpu_us_max: float) -> int:
+        """The least width that reaches the recall, or else the first that costs too much."""
         short, enough = self.limit - 1, self.limit
-        while self.point(enough)["recall"] < recall:
-            if enough == WIDTH_MAX:
+        while (point := self.point(enough))["recall"] < recall:
+            if enough == WIDTH_MAX or point["cpu_us"] > cpu_us_max:
                 return enough
             short, enough = enough, min(2 * enough, WIDTH_MAX)
         while enough - short > max(1, enough * WIDTH_PRECISION):
@@ -77,7 +82,9 @@ def main(vectors_file: Path, request_file: Path, results_file: Path) -> None:
     points = []
     for truth in request["truths"]:
         searches = Searches(index, queries, truth, np.array(truth["passes"]), request["limit"])
-        width = searches.narrowest(request["recall"])
+        scans = [searches.point(None, request["seconds"])] if truth["condition"] else []
+        points += scans
+        width = searches.narrowest(request["recall"], scans[0]["cpu_us"] if scans else math.inf)
         # The plot has a curve of the searches without a filter.
         widths = [width] if truth["condition"] else sorted({max(width // 2, request["limit"]), width, 2 * width})
         points += [searches.point(each, request["seconds"]) for each in widths]

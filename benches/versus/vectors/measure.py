@@ -92,7 +92,7 @@ class Searches:
         last = {point.condition: point.recall for point in self.results.points}
         return [truth for truth in self.data.truths if not truth.condition or last[truth.condition] >= EQUAL_RECALL]
 
-    def create_index(self, options: str = "") -> None:
+    def create_index(self, options: str) -> None:
         self.bench.nodes.query(0, f"CREATE INDEX ON {TABLE} (v) USING 'sai' {options}")
 
     def load(self) -> None:
@@ -103,7 +103,8 @@ class Searches:
         nodes.query(0, f"CREATE KEYSPACE {KEYSPACE} WITH replication = {replication}")
         nodes.query(0, f"CREATE TABLE {TABLE} ({columns})")
         nodes.query(0, f"CREATE INDEX ON {TABLE} (category) USING 'sai'")
-        self.create_index()
+        # The vectors have unit length, and Cassandra computes a cosine at twice the cost of a dot product.
+        self.create_index("WITH OPTIONS = {'similarity_function': 'dot_product'}" if self.bench.is_jvm else "")
         nodes.wait_for_indexes(*INDEXES)
         nodes.wait_until_idle()
         rows = (
