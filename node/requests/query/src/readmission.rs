@@ -15,6 +15,9 @@ use crate::failure;
 use crate::rights::Rights;
 use crate::statement::{Select, Statement};
 
+/// In an error, this and the advice behind it follow the cause.
+const NOTHING_WRITTEN: &str = "; nothing was written";
+
 impl Rights {
     /// Before the rows of a SELECT are sent.
     #[inline]
@@ -129,8 +132,16 @@ impl Rights {
 fn login_ended() -> ErrorBody {
     ErrorBody::new(
         ErrorKind::Overloaded,
-        "the login expired or was revoked while the statement waited; nothing was written, log in again and repeat the statement",
+        format!(
+            "the login expired or was revoked while the statement waited{NOTHING_WRITTEN}, log in again and repeat the statement"
+        ),
     )
+}
+
+/// The message of an error without the claim that nothing was written, for a statement that has been applied.
+pub(crate) fn cause_of(error: &ErrorBody) -> &str {
+    let parts = error.message.split_once(NOTHING_WRITTEN);
+    parts.map_or(&*error.message, |(cause, _)| cause)
 }
 
 fn denied(error: AccessError) -> ErrorBody {
@@ -156,7 +167,9 @@ fn check_masks(
         // Drivers repeat a request that gets this code, and it then shows the masks.
         return Err(ErrorBody::new(
             ErrorKind::Overloaded,
-            "a column was masked for this role while the statement waited; nothing was written, repeat the statement",
+            format!(
+                "a column was masked for this role while the statement waited{NOTHING_WRITTEN}, repeat the statement"
+            ),
         ));
     }
     Ok(())

@@ -161,13 +161,14 @@ fn a_waiting_poll_gets_no_row_that_its_role_may_not_see_any_more() {
 }
 
 #[rstest::rstest]
-#[case::permission("REVOKE SELECT ON k.cards FROM ann", true)]
-#[case::mask("REVOKE UNMASK ON k.cards FROM ann", true)]
-#[case::no_result("REVOKE SELECT ON k.cards FROM ann", false)]
+#[case::permission("REVOKE SELECT ON k.cards FROM ann", Some("SELECT permission"))]
+#[case::mask("REVOKE UNMASK ON k.cards FROM ann", Some("a column was masked"))]
+#[case::no_result("REVOKE SELECT ON k.cards FROM ann", None)]
 fn an_applied_transaction_withholds_rows_and_never_claims_to_have_failed(
     #[case] change: &str,
-    #[case] has_result: bool,
+    #[case] cause: Option<&str>,
 ) {
+    let has_result = cause.is_some();
     let select = if has_result { "SELECT r.card;" } else { "" };
     // With so many conditions, the leader returns the row in either case.
     let statement = format!(
@@ -204,6 +205,7 @@ fn an_applied_transaction_withholds_rows_and_never_claims_to_have_failed(
                 text.contains("is applied") && !text.contains("repeat"),
                 "{text}"
             );
+            assert!(text.contains(cause.unwrap()), "{text}");
         }
         for member in &members {
             member.end_injections();

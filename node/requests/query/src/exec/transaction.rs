@@ -29,6 +29,7 @@ use super::write::{WriteExecution, check_sizes};
 use super::write_reply::WriteReply;
 use crate::clients::Clients;
 use crate::failure;
+use crate::readmission::cause_of;
 use crate::response::{Response, SyncWait};
 use crate::routing::Routing;
 use crate::statement::Transaction;
@@ -309,8 +310,11 @@ impl Evaluator {
         let mut response = self.encode_decision(evaluation, keys, &warnings);
         // The code and the message of that error would say that nothing was written.
         if evaluation.is_applied {
-            response = response.map_err(|_| {
-                let message = "the transaction is applied, but its result cannot be sent; check the login and the permissions of the role".to_owned();
+            response = response.map_err(|error| {
+                let message = format!(
+                    "the transaction is applied, but its result cannot be sent: {}",
+                    cause_of(&error)
+                );
                 failure::unknown_write(message, self.reply.options.level, WriteType::Cas)
             });
         }
