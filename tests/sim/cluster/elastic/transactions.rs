@@ -9,6 +9,7 @@ mod reads;
 mod statements;
 mod tablets;
 mod waiters;
+mod waiting_rows;
 
 use std::time::Duration;
 

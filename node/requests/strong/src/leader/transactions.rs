@@ -262,8 +262,8 @@ impl Leader {
                 }
                 let bytes = bytes_of(&rows);
                 if !request.responder.reserve(bytes, &cx.row_memory) {
-                    let error = WriteError::Overloaded(WriteCause::TabletQueueFull);
-                    return request.responder.respond(Err(Refusal::Failed(error)));
+                    // It waits at its coordinator, where it holds no rows.
+                    return request.responder.retry(Some(cx.state.local.host_id));
                 }
                 let outcome = StepOutcome::Granted(grant, rows).into();
                 return self.confirm(request, outcome, bytes, scope, cx);

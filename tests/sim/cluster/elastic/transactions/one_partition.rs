@@ -6,13 +6,12 @@ use cql_protocol::ErrorCode;
 use cql_types::Consistency::Quorum;
 use futures_util::future::join_all;
 use node_env::InjectedBugs;
-use node_env::injection::Action;
 use node_query::Policy;
 use tokio::time::sleep;
 
 use super::super::SECOND;
 use super::super::strong::answer;
-use super::{AFTER, BEFORE, Bank, SEND_RAFT, select, set, transaction};
+use super::{AFTER, BEFORE, Bank, select, set, transaction};
 use crate::machine::run;
 
 fn int(value: i32) -> Vec<u8> {
@@ -163,40 +162,6 @@ fn the_images_of_cdc_count_toward_the_limit_of_a_transaction() {
         sleep(5 * SECOND).await;
         let delete = transaction(&format!("DELETE FROM k.t WHERE p = {key};"));
         assert_eq!(answer(node, &delete).await, Err(Some(ErrorCode::Invalid)));
-        assert_eq!(bank.balances().await, BEFORE);
-    });
-}
-
-#[rstest::rstest]
-#[case::read(true)]
-#[case::failed_condition(false)]
-fn a_leader_without_a_quorum_holds_only_so_many_rows(#[case] only_reads: bool) {
-    run(1, async {
-        let bank = Bank::with_large_entries().await;
-        let (node, key, text) = (bank.node(3), bank.from, "x".repeat(100_000));
-        node.run(Quorum, "ALTER TABLE k.t ADD large text").await;
-        sleep(SECOND).await;
-        let update = format!("UPDATE k.t SET large = '{text}' WHERE p = {key}");
-        node.run(Quorum, &update).await;
-        sleep(SECOND).await;
-        let statement = if only_reads {
-            transaction(&format!("SELECT large FROM k.t WHERE p = {key};"))
-        } else {
-            format!("{} IF large = 'other'", set(key, 0))
-        };
-        bank.node(1).inject(SEND_RAFT, Action::Fail);
-        let requests = join_all((0..100).map(|_| answer(node, &statement)));
-        let (responses, ()) = tokio::join!(requests, async {
-            sleep(SECOND / 2).await;
-            bank.end_injections();
-        });
-        // The rows of 83 requests fit 8 MiB.
-        let is_refused = |error: &Option<ErrorCode>| *error == Some(ErrorCode::Overloaded);
-        let errors = responses.into_iter().filter_map(Result::err);
-        let refused = errors.filter(is_refused).count();
-        assert!((1..=20).contains(&refused), "{refused}");
-        sleep(3 * SECOND).await;
-        answer(node, &statement).await.unwrap();
         assert_eq!(bank.balances().await, BEFORE);
     });
 }
