@@ -87,7 +87,8 @@ pub use node_replica::{
     ShardResponse, ShardResult, ShardView, Step, Trace, Unavailable, WriteCause, WriteError,
 };
 pub use node_strong::{
-    Evaluation, LockSet, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, TablePause,
+    Evaluation, ForwardedRequest, ForwardedResult, LockSet, TRANSACTION_PARTITIONS_MAX,
+    TRANSACTION_WRITE_BYTES_MAX, TablePause,
 };
 pub use options::{CoordinatorOptions, HintOptions, RequestOptions};
 pub use paxos::{CasError, CasOptions, CasOutcome, Paxos, PendingCas};

@@ -7,6 +7,7 @@
 //! ```
 //!
 //! `executor` dispatches to the file of each kind of statement: `read`, `feed`, `write`, `conditional`, `batch`, `transaction`, `ddl`, `prune`, `describe`, `list`, `explain`.
+//! `forwarded` runs the transactions that other nodes send to their leader.
 //! What this shard can do by itself runs inline and costs no task and no queue; what another shard can do costs an entry in
 //! its queue; only the rest becomes a future.
 //! The context of a response is one value, a `RowsReply` or a `WriteReply`, whether it is sent now or later.
@@ -31,6 +32,8 @@ mod expiry;
 mod explain;
 mod explain_path;
 mod feed;
+mod forwarded;
+mod forwarded_message;
 mod full_page;
 mod generated;
 mod large_request;

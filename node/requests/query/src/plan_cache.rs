@@ -3,6 +3,8 @@
 //! A statement with bound values is found by its text. Any other is found by its shape, which is
 //! its text without its literals, and these become the values of a plan that has markers in their
 //! place. On a miss, the text is planned as it is, so the cache changes no error.
+//!
+//! It also has the plans of the transactions that other nodes forward.
 
 use std::cell::{Ref, RefCell};
 use std::sync::Arc;
@@ -43,6 +45,7 @@ const KEY_BYTES_MAX: usize = 16 << 10;
 enum KeyKind {
     Text,
     Shape,
+    Forwarded,
 }
 
 /// What the cache knows about a key.
@@ -155,14 +158,11 @@ impl PlanCache {
         note: impl FnOnce(&'static str),
     ) -> Result<Planned<'_>, ErrorBody> {
         let mut plans = self.plans.borrow_mut();
-        if plans.schema != state.schema.version() {
-            plans.schema = state.schema.version();
-            plans.entries.clear();
-        }
+        plans.follow_schema(state);
         let found = if !self.fast_paths.is_enabled() || text.len() > TEXT_BYTES_MAX {
             Err(Miss::Ignore)
         } else if has_values {
-            plans.find_text(keyspace, text)
+            plans.find_text(KeyKind::Text, keyspace, text)
         } else {
             plans.find_shape(keyspace, text, &mut self.values.borrow_mut())
         };
@@ -184,6 +184,34 @@ impl PlanCache {
             }
         }
     }
+
+    /// Finds or makes the plan of a transaction that another node has forwarded. A text without values has its data in
+    /// literals, and is not kept.
+    ///
+    /// # Errors
+    /// As [`Statement::plan`].
+    pub(crate) fn plan_forwarded(
+        &self,
+        state: &ClusterState,
+        keyspace: Option<&str>,
+        text: &str,
+        has_values: bool,
+    ) -> Result<Arc<Statement>, ErrorBody> {
+        let mut plans = self.plans.borrow_mut();
+        plans.follow_schema(state);
+        let found = if has_values && self.fast_paths.is_enabled() && text.len() <= KEY_BYTES_MAX {
+            plans.find_text(KeyKind::Forwarded, keyspace, text)
+        } else {
+            Err(Miss::Ignore)
+        };
+        found.or_else(|miss| {
+            let statement = Arc::new(Statement::plan(state, keyspace, text)?);
+            if matches!(miss, Miss::StoreExact) {
+                plans.insert(Entry::Exact(Arc::clone(&statement)));
+            }
+            Ok(statement)
+        })
+    }
 }
 
 /// The entries, and the buffers of the look-up at hand.
@@ -198,6 +226,14 @@ struct Plans {
 }
 
 impl Plans {
+    #[inline]
+    fn follow_schema(&mut self, state: &ClusterState) {
+        if self.schema != state.schema.version() {
+            self.schema = state.schema.version();
+            self.entries.clear();
+        }
+    }
+
     fn begin_key(&mut self, kind: KeyKind, keyspace: Option<&str>) {
         self.key.clear();
         self.key.push(kind as u8);
@@ -207,8 +243,13 @@ impl Plans {
         self.key.push(0xff);
     }
 
-    fn find_text(&mut self, keyspace: Option<&str>, text: &str) -> Result<Arc<Statement>, Miss> {
-        self.begin_key(KeyKind::Text, keyspace);
+    fn find_text(
+        &mut self,
+        kind: KeyKind,
+        keyspace: Option<&str>,
+        text: &str,
+    ) -> Result<Arc<Statement>, Miss> {
+        self.begin_key(kind, keyspace);
         self.key.extend_from_slice(text.as_bytes());
         match self.entries.get(self.key.as_slice()) {
             None => Err(Miss::StoreExact),

@@ -91,6 +91,9 @@ pub(crate) struct Select {
 /// A transaction: shared by its executions.
 #[derive(Debug)]
 pub(crate) struct Transaction {
+    /// The text and the keyspace that it was planned with, for a leader that is to plan it too.
+    pub(crate) text: Arc<str>,
+    pub(crate) keyspace: Option<Box<str>>,
     pub(crate) plan: Arc<TransactionPlan>,
     /// The columns of the result, if the plan has one.
     pub(crate) columns: ColumnsMetadata,
@@ -206,7 +209,8 @@ impl Statement {
             ))
             .with_code(DiagnosticCode::Limit.as_str()));
         }
-        Ok(Self::new(text, digest, prepared, access, &state.schema))
+        let schema = &state.schema;
+        Ok(Self::new(text, keyspace, digest, prepared, access, schema))
     }
 
     /// Plans a valid read or write with markers in place of its `literals`; `None` if it cannot
@@ -222,12 +226,13 @@ impl Statement {
         let (prepared, types) =
             cql_plan::prepare_parameterized(parsed, literals, &state.schema, keyspace)?;
         let normalized = cql_syntax::normalized(text.trim_end());
-        let statement = Self::new(&normalized, digest, prepared, None, &state.schema);
+        let statement = Self::new(&normalized, keyspace, digest, prepared, None, &state.schema);
         Some((statement, types))
     }
 
     fn new(
         text: &str,
+        keyspace: Option<&str>,
         digest: u64,
         prepared: Prepared,
         access: Option<AccessStatement>,
@@ -291,7 +296,7 @@ impl Statement {
         };
         Self {
             subject: subject.map(|(table, class)| Subject::new(digest, table, class)),
-            kind: StatementKind::new(&text, kind, access, columns),
+            kind: StatementKind::new(&text, keyspace, kind, access, columns),
             text,
             markers,
             bytes,
@@ -395,6 +400,7 @@ impl Statement {
 impl StatementKind {
     fn new(
         text: &Arc<str>,
+        keyspace: Option<&str>,
         kind: PreparedKind,
         access: Option<AccessStatement>,
         columns: ColumnsMetadata,
@@ -420,9 +426,14 @@ impl StatementKind {
             PreparedKind::Write(plan) => return Self::Write(WriteStatement::One(plan)),
             PreparedKind::Batch(plan) => return Self::Write(WriteStatement::Batch(plan)),
             PreparedKind::Transaction(plan) => {
-                return Self::Transaction(Arc::new(Transaction { plan, columns }));
+                return Self::Transaction(Arc::new(Transaction {
+                    text,
+                    keyspace: keyspace.map(Box::from),
+                    plan,
+                    columns,
+                }));
             }
-            PreparedKind::Use(keyspace) => return Self::Use(keyspace),
+            PreparedKind::Use(used) => return Self::Use(used),
             PreparedKind::Schema(change) => UtilityKind::Group0(Group0Statement::Schema(change)),
             PreparedKind::Truncate(table, timeout) => {
                 UtilityKind::Group0(Group0Statement::Truncate(table, timeout))
@@ -446,6 +457,7 @@ impl StatementKind {
                 } = *plan;
                 let explained = Self::new(
                     &text,
+                    keyspace,
                     explained,
                     None,
                     result_metadata(inner.as_deref().unwrap_or_default()),

@@ -30,7 +30,7 @@ use crate::envelope::peer;
 use crate::handle::StrongHandle;
 use crate::operation::{Operation, Outcome, Refusal, Response};
 use crate::request::{self, Header};
-use crate::service::{POLL_INTERVAL, StrongService, lowest_tokens};
+use crate::service::{ForwardedHandler, POLL_INTERVAL, StrongService, lowest_tokens};
 
 /// The pause between the attempts of a request.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), PAUSE_MAX);
@@ -264,6 +264,21 @@ impl StrongClient {
         }
     }
 
+    /// Sends an encoded operation, with the trace and the service level of the current request.
+    pub(crate) async fn call_operation(
+        &self,
+        peer: Peer,
+        body: &[u8],
+        deadline: Deadline,
+    ) -> Result<Bytes, CallError> {
+        let (verb, caller) = (&verb::TABLET_OPERATION, self.caller());
+        call_peer(&self.peers, peer, verb, body, caller, deadline).await
+    }
+
+    pub(crate) fn set_forwarded_handler(&self, handler: ForwardedHandler) {
+        self.service.forwarded.replace(Some(handler));
+    }
+
     fn is_up(&self, state: &ShardView, host: HostId) -> bool {
         state.topology.is_up(host, self.down.borrow_mut().load())
     }
@@ -398,7 +413,17 @@ impl StrongClient {
         })
     }
 
-    fn remember(&self, table: &Table, token: Token, host: HostId) {
+    /// The replica that a request is sent to first.
+    pub(crate) fn known_leader(
+        &self,
+        state: &ShardView,
+        table: &Table,
+        token: Token,
+    ) -> Option<HostId> {
+        self.choose(state, table, token, &Attempts::new(&self.rng))
+    }
+
+    pub(crate) fn remember(&self, table: &Table, token: Token, host: HostId) {
         let state = self.service.local.state();
         let Some(route) = state.route(table.id) else {
             return;
@@ -460,7 +485,7 @@ impl StrongClient {
             return;
         };
         let header = Header::new(table, state.last_truncation([table.id]));
-        let leader = self.choose(&state, table, token, &Attempts::new(&self.rng));
+        let leader = self.known_leader(&state, table, token);
         if leader == Some(state.local.host_id) {
             self.service.notify(header, token, operation);
         } else if let Some(peer) = leader.and_then(|host| peer(&state, host)) {

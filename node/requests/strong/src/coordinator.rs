@@ -16,6 +16,7 @@ use cql_schema::Table;
 use cql_types::{Seconds, WriteTime, length_u32};
 use futures_util::future::join_all;
 use node_cluster::ClusterFeature;
+use node_env::Deadline;
 use node_replica::{RequestContext, WriteCause, WriteError};
 use node_transactions::{
     Attempt, Decision, Grant, Locked, Mode, Partition, TransactionId, commit, finish, lock_all,
@@ -34,7 +35,7 @@ use crate::transaction::step::{
 
 /// A commit does not begin with less time left, or with less than an eighth of a shorter timeout,
 /// because its outcome would be unknown.
-const COMMIT_TIME_MIN: Duration = Duration::from_millis(50);
+pub(crate) const COMMIT_TIME_MIN: Duration = Duration::from_millis(50);
 
 /// A transaction that finds no room for its records is tried again so often, within half a second.
 const OVERLOAD_RETRIES_MAX: u32 = 12;
@@ -460,6 +461,37 @@ impl StrongClient {
         counters.transactions.add(1);
         self.note(|| "The transaction has ended without taking a lock".to_owned());
         Some(result)
+    }
+
+    /// Makes one attempt of a transaction that another node has [forwarded](Self::forward) and will count. `body` is as for
+    /// [`Self::transact`], but its locks last only until `lock_deadline`. Without a result it has had no effect.
+    ///
+    /// # Errors
+    /// It may have been applied.
+    ///
+    /// # Cancel safety
+    /// It may have been applied.
+    pub async fn transact_once<T>(
+        self: &Rc<Self>,
+        context: RequestContext,
+        lock_deadline: Deadline,
+        body: impl AsyncFnOnce(&mut Transaction) -> Result<(T, Vec<Mutation>), Interrupted>,
+    ) -> Result<Option<T>, WriteError> {
+        let locking = RequestContext {
+            deadline: lock_deadline,
+            ..context
+        };
+        let mut transaction = Transaction::begin(self, locking, lock_deadline.remaining());
+        let Ok((result, mutations)) = body(&mut transaction).await else {
+            return Ok(None);
+        };
+        transaction.requests.context = context;
+        let committed = transaction.commit(mutations, false).await;
+        match committed {
+            Ok(()) => Ok(Some(result)),
+            Err(Interrupted::Failed(error)) if error.may_be_applied() => Err(error),
+            Err(Interrupted::Failed(_) | Interrupted::Retry) => Ok(None),
+        }
     }
 
     /// Runs a transaction. `body` locks and reads, and returns the result and the mutations, whose

@@ -58,6 +58,13 @@ pub fn tablet_raft(bytes: &[u8]) {
         envelope.encode(&mut again);
         assert_eq!(Envelope::decode(&mut &again[..]), Ok(envelope));
     }
+    let body = Bytes::copy_from_slice(bytes);
+    if let Some((header, token, statement)) = request::decode_forwarded(&body) {
+        assert_eq!(request::encode_forwarded(header, token, &statement), bytes);
+    }
+    if let Ok((leader, result)) = request::decode_forwarded_response(&body) {
+        assert_eq!(request::encode_forwarded_result(leader, &result), body);
+    }
     let flush = Operation::Flush(FlushRequest::default());
     let mut operations = vec![Operation::Barrier, flush, Operation::LogEnd];
     operations.extend([Operation::Advance(WriteTime(0)), Operation::Standing]);
@@ -76,7 +83,7 @@ pub fn tablet_raft(bytes: &[u8]) {
         operations.push(operation);
     }
     for operation in &operations {
-        if let Ok(outcome) = request::decode_response(&Bytes::copy_from_slice(bytes), operation) {
+        if let Ok(outcome) = request::decode_response(&body, operation) {
             let again = request::encode_response(Ok(outcome.clone()));
             assert_eq!(
                 request::decode_response(&again, operation).ok(),
@@ -220,6 +227,8 @@ mod tests {
             split.encode().to_vec(),
             Machine::new(Token(1)).join(&[]).to_vec(),
             quiesce,
+            request::encode_forwarded(header, mutation.token, b"statement"),
+            request::encode_forwarded_result(None, b"result").to_vec(),
         ];
         let transactions = transactions::encoded(&table, &mutation);
         requests

@@ -8,6 +8,7 @@
 //!
 //! * [`StrongClient`] finds the leader of a write, or a replica for a read, and retries what has certainly done nothing.
 //! * [`StrongClient::transact`] runs a transaction, for which each leader has a `participant`.
+//! * [`StrongClient::forward`] has the leader of a transaction's only partition run it.
 //! * [`GroupHost`] runs all groups of one shard in one task, so that they share commit log frames, syncs and messages.
 //!
 //! # Invariants
@@ -34,6 +35,7 @@ mod cover;
 mod dispatch;
 mod envelope;
 mod fence;
+mod forwarding;
 mod frames;
 mod freeze;
 mod full_disk;
@@ -77,6 +79,7 @@ pub use coordinator::lock_set::LockSet;
 pub use coordinator::{Interrupted, Transaction};
 pub use counters::StrongCounters;
 pub use cover::Origin;
+pub use forwarding::{ForwardedRequest, ForwardedResult};
 pub use freeze::Freezing;
 pub use handle::{Inbox, StrongHandle, Suspects};
 pub use handover::Handover;

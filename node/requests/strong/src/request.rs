@@ -78,6 +78,7 @@ const TRANSACTION: u8 = 20;
 const ADVANCE_TO: u8 = 21;
 const AWAIT_WRITE: u8 = 22;
 const FENCE: u8 = 32;
+const FORWARDED: u8 = 33;
 
 /// Most steps of transactions and their outcomes fit into so many bytes, apart from their writes.
 const STEP_BYTES: usize = 256;
@@ -149,6 +150,25 @@ pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec
 pub(crate) fn is_one_way(mut bytes: &[u8]) -> bool {
     Header::decode(&mut bytes).is_ok()
         && matches!(bytes.get(size_of::<Token>()..), Some([TRANSACTION, rest @ ..]) if rest.get(size_of::<TransactionId>()) == Some(&FORGET))
+}
+
+/// The request that forwards the statement of a transaction. No group sees it, so it is no [`Operation`].
+pub(crate) fn encode_forwarded(header: Header, token: Token, statement: &[u8]) -> Vec<u8> {
+    let mut out = Vec::with_capacity(64 + statement.len());
+    header.encode(&mut out);
+    out.extend(token.0.to_le_bytes());
+    out.push(FORWARDED);
+    out.extend_from_slice(statement);
+    out
+}
+
+/// Returns `None` for any other request.
+pub(crate) fn decode_forwarded(body: &Bytes) -> Option<(Header, Token, Bytes)> {
+    let mut rest = &body[..];
+    let header = Header::decode(&mut rest).ok()?;
+    let token = Token(rest.try_get_i64_le().ok()?);
+    let statement = rest.strip_prefix(&[FORWARDED])?;
+    Some((header, token, body.slice_ref(statement)))
 }
 
 pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), MessageError> {
@@ -249,6 +269,7 @@ const STEP: u8 = 19;
 const CALCULATION_FAILED: u8 = 20;
 const CONSTRAINT_VIOLATED: u8 = 21;
 const EVALUATED: u8 = 22;
+const FORWARDED_RESULT: u8 = 23;
 
 /// No Raft group has more members.
 const VOTERS_MAX: u32 = 1_024;
@@ -368,6 +389,32 @@ pub(crate) fn decode_response(response: &Bytes, operation: &Operation) -> Respon
             error,
         ))))
     })
+}
+
+/// The response to a forwarded transaction that has ended. One that is declined or unknown gets a [`Refusal`].
+pub(crate) fn encode_forwarded_result(leader: Option<HostId>, result: &[u8]) -> Bytes {
+    let leader = leader.map_or(Uuid::nil(), |leader| leader.0);
+    let parts: [&[u8]; 3] = [&[OK, FORWARDED_RESULT], leader.as_bytes(), result];
+    parts.concat().into()
+}
+
+/// The leader that the other node knows of, and the result. A malformed response leaves the outcome unknown.
+pub(crate) fn decode_forwarded_response(
+    response: &Bytes,
+) -> Result<(Option<HostId>, Bytes), Refusal> {
+    decode_write(response).map_err(Refusal::Failed)?;
+    let mut body = response.slice(1..);
+    match (body.try_get_u8(), body.try_get_u128()) {
+        (Ok(RETRY), _) => Err(Refusal::Retry(None)),
+        (Ok(FORWARDED_RESULT), Ok(leader)) => {
+            let leader = (leader != 0).then_some(HostId(Uuid::from_u128(leader)));
+            Ok((leader, body))
+        }
+        _ => {
+            let cause = WriteCause::Malformed(MessageError::Inconsistent);
+            Err(Refusal::Failed(WriteError::Unknown(cause)))
+        }
+    }
 }
 
 fn decode_standing(body: &mut Bytes) -> Result<Standing, MessageError> {

@@ -1,15 +1,17 @@
 //! This node as a replica of strongly consistent tablets, for its own coordinators and for those of other nodes.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::ops::{Bound, RangeInclusive};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cql_mutation::{Partitions, ReadCommand, ReadResult};
 use cql_schema::Table;
 use cql_types::{Seconds, Token, WriteTime};
-use futures_util::future::try_join_all;
+use futures_util::future::{LocalBoxFuture, try_join_all};
 use node_env::{Deadline, Injections, NodeClock, injected_bug};
 use node_replica::messages::read;
 use node_replica::messages::response::encode_read;
@@ -35,6 +37,10 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// After this time a read that has to commit a time starts over, with a newer state of the cluster.
 const ADVANCE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Takes the table, the token and the statement of a forwarded transaction, and gives the encoded response.
+pub(crate) type ForwardedHandler =
+    Box<dyn Fn(Arc<Table>, Token, Bytes, Deadline) -> LocalBoxFuture<'static, Bytes>>;
+
 /// Serves requests on one shard, and passes them on to the shard of their group.
 pub(crate) struct StrongService {
     pub(crate) local: Rc<LocalShards>,
@@ -43,6 +49,8 @@ pub(crate) struct StrongService {
     /// The barrier of all reads of one partition.
     barrier: Arc<Operation>,
     injections: Injections,
+    /// Without one, forwarded transactions are declined.
+    pub(crate) forwarded: RefCell<Option<ForwardedHandler>>,
 }
 
 /// The table, if this node knows of it and its truncations at least what the coordinator does.
@@ -138,6 +146,7 @@ impl StrongService {
             clock,
             barrier: Arc::new(Operation::ReadBarrier(Box::default())),
             injections,
+            forwarded: RefCell::default(),
         }
     }
 
@@ -411,7 +420,7 @@ impl StrongService {
                         .map(|shard| handle.deliver(shard, from.host_id, body));
                     Reply::Now(
                         delivered
-                            .map(|()| bytes::Bytes::new())
+                            .map(|()| Bytes::new())
                             .map_err(|error| error.to_string()),
                     )
                 },
@@ -432,15 +441,33 @@ impl StrongService {
         if request::is_one_way(&request.body) {
             let queued = request::decode(&request.body).map(|(header, token, operation)| {
                 self.notify(header, token, operation);
-                bytes::Bytes::new()
+                Bytes::new()
             });
             return Reply::Now(queued.map_err(|error| error.to_string()));
+        }
+        if let Some(forwarded) = request::decode_forwarded(&request.body) {
+            return self.reply_to_forwarded(forwarded, request.deadline);
         }
         let service = Rc::clone(self);
         Reply::later(async move {
             let response = service.serve_operation(request).await;
             Ok(request::encode_response(response))
         })
+    }
+
+    /// A node that is behind declines at once, so that the coordinator does the waiting.
+    fn reply_to_forwarded(
+        &self,
+        (header, token, statement): (Header, Token, Bytes),
+        deadline: Deadline,
+    ) -> Reply {
+        let table = current_table(&self.local.state(), header);
+        let handler = self.forwarded.borrow();
+        let Some((handler, table)) = handler.as_ref().zip(table) else {
+            return Reply::Now(Ok(request::encode_response(Err(Refusal::Retry(None)))));
+        };
+        let responding = handler(table, token, statement, deadline);
+        Reply::later(async move { Ok(responding.await) })
     }
 
     fn reply_to_read(self: &Rc<Self>, request: Request) -> Reply {

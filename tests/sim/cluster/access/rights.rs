@@ -167,13 +167,14 @@ fn a_waiting_poll_gets_no_row_that_its_role_may_not_see_any_more() {
 fn an_applied_transaction_withholds_rows_and_never_claims_to_have_failed(
     #[case] change: &str,
     #[case] cause: Option<&str>,
+    #[values("v += 1", "v = r.v + 1")] assignment: &str,
 ) {
     let has_result = cause.is_some();
     let select = if has_result { "SELECT r.card;" } else { "" };
     // With so many conditions, the leader returns the row in either case.
     let statement = format!(
         "BEGIN TRANSACTION LET r = (SELECT * FROM k.cards WHERE p = 1); {select} IF {} THEN \
-         UPDATE k.cards USING TIMEOUT 20s SET v += 1 WHERE p = 1; END IF COMMIT TRANSACTION",
+         UPDATE k.cards USING TIMEOUT 20s SET {assignment} WHERE p = 1; END IF COMMIT TRANSACTION",
         ["r.v >= 0"; 9].join(" AND ")
     );
     run(1, async {
@@ -212,6 +213,33 @@ fn an_applied_transaction_withholds_rows_and_never_claims_to_have_failed(
         }
         let read = "SELECT v FROM k.cards WHERE p = 1";
         assert_eq!(members[0].run(Quorum, read).await, [3]);
+    });
+}
+
+#[test]
+fn a_forwarded_transaction_shows_the_masks_of_its_role() {
+    run(1, async {
+        let (_network, members) = cluster(3).await;
+        let mut admin = members[0].node.connect(0).await.unwrap();
+        create_cards(&mut admin).await;
+        sleep(Duration::from_secs(5)).await;
+        let insert = "INSERT INTO k.cards (p, card, v) VALUES (1, '4111', 0)";
+        admin.query(insert).await.unwrap();
+        let statement = "BEGIN TRANSACTION LET r = (SELECT * FROM k.cards WHERE p = 1); SELECT r.card; \
+                         UPDATE k.cards SET v = r.v + 1 WHERE p = 1; COMMIT TRANSACTION";
+        let sent = || -> u64 {
+            let nodes = members.iter().map(|member| &member.node.shared.strong);
+            nodes.map(|node| node.counters().forwarded.get()).sum()
+        };
+        let before = sent();
+        for member in &members {
+            let mut ann = member.node.log_in(0, "ann").await.unwrap();
+            assert_eq!(texts(&mut ann, statement).await, ["****"]);
+            let mut admin = member.node.connect(0).await.unwrap();
+            assert_eq!(texts(&mut admin, statement).await, ["4111"]);
+        }
+        // Two of the nodes do not lead.
+        assert_eq!(sent(), before + 4);
     });
 }
 

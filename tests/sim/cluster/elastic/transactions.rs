@@ -3,6 +3,7 @@
 mod batches;
 mod commits;
 mod expiry;
+mod forwarded;
 mod one_partition;
 mod procedures;
 mod reads;
@@ -27,6 +28,7 @@ const LOCK: &str = "transaction_before_lock";
 const PREPARE: &str = "transaction_before_prepare";
 const QUERY: &str = "transaction_before_query";
 const RESOLVE: &str = "transaction_before_resolve";
+const SEND_OPERATION: &str = "rpc_send_tablet_operation";
 const SEND_RAFT: &str = "rpc_send_tablet_raft";
 const RECEIVE_RAFT: &str = "rpc_receive_tablet_raft";
 

@@ -102,6 +102,12 @@ impl BoundTransaction {
         self.masked.contains(&table)
     }
 
+    /// The values and the context that it was bound with. Its plan on another node makes the same transaction of them.
+    #[must_use]
+    pub fn inputs(&self) -> (&dyn BindValues, BindContext) {
+        (&self.values, self.ctx)
+    }
+
     /// The bytes of its values, and of the mutations that need no read.
     #[must_use]
     pub fn byte_count(&self) -> usize {

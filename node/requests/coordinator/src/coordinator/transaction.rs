@@ -4,14 +4,15 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use cql_mutation::{ConditionalUpdate, Mutation, ReadResult};
 use cql_schema::Table;
-use cql_types::Consistency;
+use cql_types::{Consistency, HostId, Token};
 use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterFeature;
 use node_env::Deadline;
-use node_replica::{RequestContext, ShardView};
-use node_strong::{Evaluation, LockSet};
+use node_replica::{RequestContext, ShardView, WriteError};
+use node_strong::{Evaluation, ForwardedRequest, LockSet};
 
 use super::Coordinator;
 use crate::paxos::CasError;
@@ -67,6 +68,51 @@ impl Coordinator {
             let result = client.transact_on_leader(&table, update, context).await?;
             Some(result.map_err(CasError::of_single_call))
         })
+    }
+
+    /// [Forwards](node_strong::StrongClient::forward) the statement of a transaction on one partition to its leader.
+    /// Without a result it has had no effect, and must [run with locks](Self::transact).
+    pub fn forward_transaction(
+        &self,
+        state: &ShardView,
+        leader: HostId,
+        (table, token): (Arc<Table>, Token),
+        statement: Vec<u8>,
+        options: TransactionOptions,
+    ) -> LocalBoxFuture<'static, Option<Result<Bytes, CasError>>> {
+        let deadline = self.transaction_context(state, options).deadline;
+        self.local.tracer().note_table(table.id);
+        let client = Rc::clone(&self.strong.client);
+        Box::pin(async move {
+            let forwarding = client.forward(leader, (&*table, token), statement, deadline);
+            let result = forwarding.await?;
+            Some(result.map_err(CasError::of_single_call))
+        })
+    }
+
+    /// Makes one attempt of a transaction that another node has forwarded. `evaluate` may decline it.
+    /// Without a result it has had no effect.
+    ///
+    /// # Errors
+    /// It may have been applied.
+    pub fn transact_forwarded<T: 'static>(
+        &self,
+        request: &ForwardedRequest,
+        locks: LockSet,
+        evaluate: impl FnOnce(Vec<ReadResult>) -> Option<(T, Vec<Mutation>)> + 'static,
+    ) -> LocalBoxFuture<'static, Result<Option<T>, WriteError>> {
+        let context = RequestContext::new(&self.state(), Consistency::Serial, request.deadline);
+        let (lock_deadline, bytes) = (request.lock_deadline, request.statement.len());
+        let (strong, writer) = (Rc::clone(&self.strong), Rc::clone(&self.strong.views));
+        let transaction = Box::pin(async move {
+            let body = |rows: Vec<ReadResult>| {
+                evaluate(rows).map(|(result, mutations)| (result, by_partition(mutations)))
+            };
+            writer
+                .transact_once(&locks, context, lock_deadline, body)
+                .await
+        });
+        Box::pin(async move { strong.run_as_task(transaction, move || bytes).await })
     }
 
     /// Runs a transaction. `evaluate` gets the result of each read, once for each attempt; see

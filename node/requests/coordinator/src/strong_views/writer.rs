@@ -7,7 +7,7 @@ use std::sync::Arc;
 use cql_mutation::{ConditionalResult, ConditionalUpdate, Mutation, ReadResult};
 use cql_schema::Table;
 use cql_types::{TableId, Token, WriteTime};
-use node_env::NodeClock;
+use node_env::{Deadline, NodeClock};
 use node_replica::{LocalShards, RequestContext, Route, WriteCause, WriteError};
 use node_strong::{Interrupted, LockSet, Operation, Outcome, StrongClient, Transaction};
 
@@ -54,6 +54,34 @@ impl StrongViewWriter {
             })
         };
         self.run(context, awaits_apply, body).await
+    }
+
+    /// Makes [one attempt](StrongClient::transact_once) of a transaction that affects no views. `evaluate` may decline it.
+    pub(crate) async fn transact_once<T>(
+        &self,
+        locks: &LockSet,
+        context: RequestContext,
+        lock_deadline: Deadline,
+        evaluate: impl FnOnce(Vec<ReadResult>) -> Option<(T, Vec<Mutation>)>,
+    ) -> Result<Option<T>, WriteError> {
+        let body = async move |transaction: &mut Transaction| {
+            let evaluated = evaluate(transaction.lock(locks).await?);
+            let Some((result, mut mutations)) = evaluated else {
+                return Err(Interrupted::Retry);
+            };
+            if self.has_views(&mutations) {
+                return Err(Interrupted::Retry);
+            }
+            let is_captured = self.local.state().captures_any(&mutations);
+            if is_captured {
+                let now = self.clock.expiry_seconds();
+                let capturing = capture_transaction(&self.local, transaction, &mut mutations, now);
+                Box::pin(capturing).await?;
+            }
+            Ok((result, mutations))
+        };
+        let client = &self.client;
+        client.transact_once(context, lock_deadline, body).await
     }
 
     /// Runs a write that [affects views](Operation::affects_views) as a transaction, in place of [`StrongClient::submit`].

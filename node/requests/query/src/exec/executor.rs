@@ -22,6 +22,7 @@ use super::ddl::DdlExecutor;
 use super::describe::{DescribeRequest, Page};
 use super::execution::Execution;
 use super::feed::FeedPoll;
+use super::forwarded::ForwardedTransactions;
 use super::offload::OffloadQueue;
 use super::outcome::Outcome;
 use super::read::ReplyHandles;
@@ -84,6 +85,8 @@ impl Executor {
             Arc::clone(coordinator.clock()),
         ));
         let plans = PlanCache::new(Arc::clone(&counters), coordinator.fast_paths());
+        let plans = Rc::new(plans);
+        ForwardedTransactions::serve(&coordinator, &plans, &clients.code, &offload);
         Self {
             completer: Completer {
                 recorder: Rc::clone(&recorder),
@@ -98,7 +101,7 @@ impl Executor {
             limits: Setting::from(&clients.limits),
             offload,
             conditionals: Rc::new(Conditionals::new(counters)),
-            plans: Rc::new(plans),
+            plans,
             prunes: Arc::new(Semaphore::new(1)),
         }
     }

@@ -1,17 +1,19 @@
 //! `BEGIN TRANSACTION`: admits its keys, has the coordinator run it, and responds.
 //!
 //! Under locks, the response is encoded during the evaluation, so a transaction whose result cannot be sent writes nothing.
-//! If a leader evaluates it, the response is encoded after the write.
+//! If a leader evaluates it, as a conditional update or a forwarded statement, the response is encoded after the write.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use cql_mutation::{
     ConditionalUpdate, Mutation, PartitionUpdate, Partitions, ReadResult, ReadStats,
 };
 use cql_plan::{BoundTransaction, PlanError, RowSink, TransactionKeys, TransactionPlan};
-use cql_protocol::{Described, ErrorBody, Head, RateLimitedOperation, RowsMetadata, WriteType};
+use cql_protocol::{
+    Described, ErrorBody, ErrorKind, Head, RateLimitedOperation, RowsMetadata, WriteType,
+};
 use cql_schema::Table;
 use cql_types::PartitionKey;
 use futures_util::FutureExt as _;
@@ -23,6 +25,7 @@ use node_coordinator::{
 };
 
 use super::execution::Execution;
+use super::forwarded_message::{ForwardedStatement, decode_result, write_result};
 use super::outcome::Outcome;
 use super::read_reply::{Sink, finish};
 use super::write::{WriteExecution, check_sizes};
@@ -39,6 +42,8 @@ const _: () = assert!(TransactionPlan::BYTES_MAX == TRANSACTION_WRITE_BYTES_MAX)
 
 /// The usual response without rows, or with only `[applied]`, fits into so many bytes.
 const DECISION_BYTES: usize = 128;
+
+const MALFORMED_RESULT: &str = "the response of its leader is malformed";
 
 /// A transaction with its values.
 pub(super) struct TransactionRequest {
@@ -181,12 +186,67 @@ impl TransactionRequest {
         is_allowed.then(|| (Arc::clone(table), update))
     }
 
+    /// Forwards its statement, if it uses only one partition and another node leads that.
+    fn forward(&self, writing: &WriteExecution, options: TransactionOptions) -> Option<OnLeader> {
+        let WriteExecution {
+            coordinator,
+            state,
+            clients,
+            ..
+        } = writing;
+        let [(table, key)] = self.keys.writes.as_slice() else {
+            return None;
+        };
+        let mut reads = self.read_partitions();
+        if !reads.all(|(read_table, read_key)| read_table.id == table.id && read_key == key)
+            || !Coordinator::can_transact_on_leader(state, table)
+        {
+            return None;
+        }
+        let token = table.token(key);
+        let leader = coordinator.strong().remote_leader(state, table, token)?;
+        let (values, context) = self.bound.inputs();
+        let size_limits = if table.options.large_data_guardrails_enabled {
+            let limits = clients.policy.load().guardrails.large_data;
+            limits.map(|limit| limit.map(|(_, most)| most))
+        } else {
+            [None; 5]
+        };
+        let statement = ForwardedStatement {
+            schema: state.schema.version(),
+            columns: *self.statement.columns.id(),
+            context,
+            shows_masks: self.bound.shows_masks(table.id),
+            size_limits,
+            keyspace: self.statement.keyspace.as_deref(),
+            text: &self.statement.text,
+            values: (0..values.len()).map(|index| values.get(index)).collect(),
+        };
+        let (partition, statement) = ((Arc::clone(table), token), statement.encode()?);
+        let forwarding =
+            coordinator.forward_transaction(state, leader, partition, statement, options);
+        Some(OnLeader::Forwarded(forwarding))
+    }
+
     pub(super) fn run(self, mut writing: WriteExecution) -> Result<Outcome, ErrorBody> {
         self.admit(&mut writing)?;
         if writing.reply.responder.wants_routing {
             writing.reply.routing = self.routing(&writing);
         }
-        let for_leader = self.for_leader(&writing.state, &writing.clients);
+        let options = TransactionOptions {
+            level: writing.reply.options.level,
+            timeout: writing.reply.options.timeout,
+            waited: writing.reply.options.waited(),
+            awaits_apply: false,
+        };
+        let on_leader = match self.for_leader(&writing.state, &writing.clients) {
+            Some((table, update)) => {
+                let (coordinator, state) = (&writing.coordinator, &writing.state);
+                let deciding = coordinator.transact_on_leader(state, table, update, options);
+                Some(OnLeader::Conditional(deciding))
+            }
+            None => self.forward(&writing, options),
+        };
         let Self {
             statement,
             bound,
@@ -207,12 +267,6 @@ impl TransactionRequest {
             reply.options.level,
             statement.plan.is_read_only(),
         );
-        let options = TransactionOptions {
-            level,
-            timeout: reply.options.timeout,
-            waited: reply.options.waited(),
-            awaits_apply: false,
-        };
         let evaluator = Box::new(Evaluator {
             statement,
             bound,
@@ -227,15 +281,24 @@ impl TransactionRequest {
             recorder.read(evaluated.rows, &evaluated.stats);
             Ok(Response::new(evaluated.response?, SyncWait::NONE))
         };
-        let Some((table, update)) = for_leader else {
+        let Some(on_leader) = on_leader else {
             let running = run_with_locks(&coordinator, &state, keys, options, bytes, evaluator);
             return Ok(Outcome::later(responder, running.map(respond)));
         };
         let began = coordinator.clock().monotonic();
-        let deciding = coordinator.transact_on_leader(&state, table, update, options);
         Ok(Outcome::later(responder, async move {
-            if let Some(result) = deciding.await {
-                return respond(result.map(|evaluation| evaluator.of_leader(&evaluation, &keys)));
+            match on_leader {
+                OnLeader::Conditional(deciding) => {
+                    if let Some(result) = deciding.await {
+                        let returned = Returned::Found(&keys);
+                        return respond(result.map(|one| evaluator.of_leader(&one, returned)));
+                    }
+                }
+                OnLeader::Forwarded(forwarding) => {
+                    if let Some(result) = forwarding.await {
+                        return respond(result.map(|one| evaluator.of_forwarded(&one)));
+                    }
+                }
             }
             // Both ways share one timeout.
             let options = TransactionOptions {
@@ -255,6 +318,33 @@ impl TransactionRequest {
     }
 }
 
+/// A transaction on its way to the leader of its only partition. Without a result it has had no effect.
+enum OnLeader {
+    Conditional(LocalBoxFuture<'static, Option<Result<Evaluation, CasError>>>),
+    Forwarded(LocalBoxFuture<'static, Option<Result<Bytes, CasError>>>),
+}
+
+/// What the result is made of, once a leader has evaluated the transaction.
+#[derive(Clone, Copy)]
+enum Returned<'r> {
+    /// The rows that the conditional update of these keys has found, if it returns them.
+    Found(&'r TransactionKeys),
+    /// The cells that the forwarded statement has selected.
+    Cells(&'r [u8]),
+}
+
+pub(super) fn lock_set(keys: TransactionKeys) -> LockSet {
+    let writes = keys.writes.into_iter().map(|(table, key)| {
+        let token = table.token(&key);
+        (table, token)
+    });
+    LockSet {
+        reads: keys.reads,
+        writes: writes.collect(),
+        queue_max: None,
+    }
+}
+
 /// `bytes` is about what the request holds.
 fn run_with_locks(
     coordinator: &Coordinator,
@@ -264,17 +354,8 @@ fn run_with_locks(
     bytes: usize,
     evaluator: Box<Evaluator>,
 ) -> LocalBoxFuture<'static, Result<Evaluated, CasError>> {
-    let writes = keys.writes.into_iter().map(|(table, key)| {
-        let token = table.token(&key);
-        (table, token)
-    });
-    let locks = LockSet {
-        reads: keys.reads,
-        writes: writes.collect(),
-        queue_max: None,
-    };
     let evaluate = move |found: Vec<ReadResult>| evaluator.evaluate(&found);
-    coordinator.transact(state, locks, options, move || bytes, evaluate)
+    coordinator.transact(state, lock_set(keys), options, move || bytes, evaluate)
 }
 
 /// Makes the response and the mutations of each attempt.
@@ -305,9 +386,22 @@ impl Evaluator {
         warnings
     }
 
-    fn of_leader(&self, evaluation: &Evaluation, keys: &TransactionKeys) -> Evaluated {
+    fn of_forwarded(&self, result: &[u8]) -> Evaluated {
+        if let Some((evaluation, cells)) = decode_result(result) {
+            return self.of_leader(&evaluation, Returned::Cells(cells));
+        }
+        let message = format!("the transaction may have been applied: {MALFORMED_RESULT}");
+        let error = failure::unknown_write(message, self.reply.options.level, WriteType::Cas);
+        Evaluated {
+            response: Err(error),
+            rows: 0,
+            stats: ReadStats::default(),
+        }
+    }
+
+    fn of_leader(&self, evaluation: &Evaluation, returned: Returned<'_>) -> Evaluated {
         let warnings = self.warnings(evaluation.rows, evaluation.tombstones);
-        let mut response = self.encode_decision(evaluation, keys, &warnings);
+        let mut response = self.encode_decision(evaluation, returned, &warnings);
         // The code and the message of that error would say that nothing was written.
         if evaluation.is_applied {
             response = response.map_err(|error| {
@@ -392,7 +486,7 @@ impl Evaluator {
     fn encode_decision(
         &self,
         evaluation: &Evaluation,
-        keys: &TransactionKeys,
+        returned: Returned<'_>,
         warnings: &[String],
     ) -> Result<BytesMut, ErrorBody> {
         let WriteReply {
@@ -402,8 +496,9 @@ impl Evaluator {
             ..
         } = &self.reply;
         let (is_applied, found) = (evaluation.is_applied, evaluation.found.as_deref());
+        let has_rows = found.is_some() || matches!(returned, Returned::Cells(_));
         // It is too late to refuse a write, but not to withhold rows.
-        if (!is_applied || found.is_some() && self.statement.plan.has_result())
+        if (!is_applied || has_rows && self.statement.plan.has_result())
             && let Some(rights) = rights
         {
             rights.readmit_transaction(&self.statement.plan, &self.bound)?;
@@ -424,14 +519,21 @@ impl Evaluator {
             paging_state: None,
         };
         let mut writer = responder.encoder.rows(&mut out, head, &metadata);
-        if let Some(rows) = found {
-            let written = self
-                .bound
-                .write_returned(keys, rows, is_applied, &mut Sink(&mut writer));
-            written.map_err(evaluation_failure)?;
-        } else {
-            writer.cell(&[is_applied.into()]);
-            writer.end_row();
+        match (returned, found) {
+            (Returned::Found(keys), Some(rows)) => {
+                let written =
+                    self.bound
+                        .write_returned(keys, rows, is_applied, &mut Sink(&mut writer));
+                written.map_err(evaluation_failure)?;
+            }
+            (Returned::Found(_), None) => {
+                writer.cell(&[is_applied.into()]);
+                writer.end_row();
+            }
+            (Returned::Cells(cells), _) => {
+                let written = write_result(cells, &mut Sink(&mut writer));
+                written.ok_or_else(|| ErrorBody::new(ErrorKind::ServerError, MALFORMED_RESULT))?;
+            }
         }
         finish(writer)?;
         Ok(out)

@@ -61,7 +61,9 @@ fn a_lock_goes_to_the_oldest_request_even_if_that_joins_the_queue_last() {
         bank.set_timeout(10 * SECOND);
         bank.transfer_unresolved().await;
         bank.inject_all(LOCK, Action::Delay(SECOND / 10));
-        // With DISTINCT it asks for the lock at once.
+        // With DISTINCT, and through its leader, it asks for the lock at once.
+        bank.node(1)
+            .set_options(|options| options.write_timeout = 10 * SECOND);
         let read = format!("SELECT DISTINCT p FROM k.t WHERE p = {}", bank.from);
         let older = transaction(&format!("{read}; {};", set(bank.from, 1)));
         let younger = async {
@@ -73,7 +75,7 @@ fn a_lock_goes_to_the_oldest_request_even_if_that_joins_the_queue_last() {
             sleep(SECOND / 2).await;
             bank.end_injections();
         };
-        tokio::join!(bank.node(3).run(Quorum, &older), younger, release);
+        tokio::join!(bank.node(1).run(Quorum, &older), younger, release);
         assert_eq!(bank.balances().await, [2, AFTER[1]]);
     });
 }

@@ -9,7 +9,7 @@ use tokio::time::sleep;
 
 use super::super::SECOND;
 use super::super::strong_times::SKEW;
-use super::{Bank, LOCK, PREPARE, select, transaction};
+use super::{Bank, LOCK, PREPARE, SEND_OPERATION, select, transaction};
 use crate::machine::run;
 
 const HOUR: i64 = 3_600_000_000;
@@ -37,15 +37,19 @@ fn buy(key: i32) -> String {
 }
 
 #[rstest::rstest]
+#[case::lock(1, LOCK)]
+#[case::write(1, PREPARE)]
+#[case::forwarded(3, SEND_OPERATION)]
 fn a_delayed_transaction_finds_no_hold_that_was_seen_expired(
-    #[values(LOCK, PREPARE)] point: &'static str,
+    #[case] number: u8,
+    #[case] point: &'static str,
 ) {
     run(1, async {
         let bank = Bank::new(InjectedBugs::NONE).await;
-        let (node, key) = (bank.node(3), bank.from);
+        let (node, key) = (bank.node(number), bank.from);
         node.run(Quorum, &hold(key, 3)).await;
         let (delay, once) = (Action::Delay(6 * SECOND), Times::Once { skip: 0 });
-        let injections = &bank.node(1).node.shared.env.injections;
+        let injections = &node.node.shared.env.injections;
         (injections.enable(point, delay, once, Parameters::new())).unwrap();
         let reading = async {
             sleep(4 * SECOND).await;
@@ -60,15 +64,19 @@ fn a_delayed_transaction_finds_no_hold_that_was_seen_expired(
 
 /// The result of DISTINCT lacks the cell by which its row exists.
 #[rstest::rstest]
+#[case::lock(1, LOCK)]
+#[case::write(1, PREPARE)]
+#[case::forwarded(3, SEND_OPERATION)]
 fn a_delayed_transaction_finds_no_partition_that_was_seen_expired(
-    #[values(LOCK, PREPARE)] point: &'static str,
+    #[case] number: u8,
+    #[case] point: &'static str,
 ) {
     run(1, async {
         let bank = Bank::new(InjectedBugs::NONE).await;
-        let (node, key) = (bank.node(3), bank.from);
+        let (node, key) = (bank.node(number), bank.from);
         node.run(Quorum, &hold(key, 3)).await;
         let (delay, once) = (Action::Delay(6 * SECOND), Times::Once { skip: 0 });
-        let injections = &bank.node(1).node.shared.env.injections;
+        let injections = &node.node.shared.env.injections;
         (injections.enable(point, delay, once, Parameters::new())).unwrap();
         let reading = async {
             sleep(4 * SECOND).await;

@@ -41,10 +41,10 @@ fn a_transaction_on_one_partition_takes_one_round_trip() {
         let counts = || {
             let [leader, coordinator] = [1, 3].map(|one| &bank.node(one).node.shared.strong);
             [
-                coordinator.counters().transactions.get(),
+                coordinator.counters().transactions.get() + leader.counters().transactions.get(),
                 coordinator.counters().forwarded.get(),
                 leader.counters().entries_applied.get(),
-                coordinator.counters().writes.get(),
+                coordinator.counters().writes.get() + leader.counters().writes.get(),
             ]
         };
         let (blind, read) = (format!("{};", set(key, 8)), format!("{};", select(key)));
@@ -58,8 +58,7 @@ fn a_transaction_on_one_partition_takes_one_round_trip() {
             (withdraw(key, 1, "a.v"), Some(int(5)), 1, 1),
             (withdraw(key, 6, "a.v"), Some(int(4)), 1, 0),
             (transaction(&format!("{read} {blind}")), Some(int(4)), 1, 1),
-            // Only the coordinator can write a reference.
-            (withdraw_with_lock(key, 4), Some(int(8)), 2, 1),
+            (withdraw_with_lock(key, 4), Some(int(8)), 1, 1),
         ] {
             sleep(SECOND).await;
             let [begun, sent, applied, written] = counts();
