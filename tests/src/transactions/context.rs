@@ -159,6 +159,13 @@ pub(super) fn transaction_without_lock(row: Row, condition: &str, update: &str) 
     )
 }
 
+/// Has a transaction also read a range that begins at a row. No conditional write can do that, so a transaction on this
+/// partition is forwarded to its leader.
+pub(super) fn with_range(transaction: &str, Row { table, p, c }: Row) -> String {
+    let range = format!("SELECT v FROM {table} WHERE p = {p} AND c >= {c} LIMIT 1");
+    transaction.replacen("LET ", &format!("LET nearest = ({range}); LET "), 1)
+}
+
 pub(super) fn int(cell: &Option<Vec<u8>>) -> Option<i32> {
     Some(i32::from_be_bytes(cell.as_deref()?.try_into().unwrap()))
 }

@@ -10,7 +10,7 @@ use node_env::{Rng as _, SeededRng};
 
 use super::context::{
     COMMITS, Client, Context, Failure, Row, choose, elements, insist, int, repeat, transaction,
-    transaction_without_lock,
+    transaction_without_lock, with_range,
 };
 
 /// The table, partition and row of each list. Two share a partition, and two of different tables a token.
@@ -27,6 +27,8 @@ const LISTS: usize = ROWS.len();
 
 /// The lists that share a partition.
 const NEIGHBORS: [usize; 2] = [0, 1];
+
+const RETURNING: &str = "transactions on one partition that return rows";
 
 type Read = (Key, Vec<Value>);
 
@@ -150,19 +152,22 @@ impl Lists {
             Some(value) => format!("r0.v = {value}"),
             None => "r0.v IS NULL".to_owned(),
         });
-        let kind = match (reads, writes) {
+        let mut kind = match (reads, writes) {
             ([], _) => "write-only transactions",
             (_, []) if reads == NEIGHBORS => "reads of one partition",
             (_, []) => "read-only transactions",
             (_, [list]) if reads == [*list] || reads == NEIGHBORS && reads.contains(list) => {
-                "transactions on one partition that return rows"
+                RETURNING
             }
             _ if has_condition => "conditional transactions",
             _ => "read-write transactions",
         };
         let (start, (position, updates)) = (self.context.tick(), self.begin(writes));
         let rows = Vec::from_iter(reads.iter().map(|list| self.row(*list)));
-        let statement = transaction(&rows, condition.as_deref(), &updates);
+        let mut statement = transaction(&rows, condition.as_deref(), &updates);
+        if kind == RETURNING && self.context.setup.has_conditional_batches && position % 2 == 0 {
+            (kind, statement) = ("transactions to forward", with_range(&statement, rows[0]));
+        }
         let (outcome, response) = self.context.send(client, kind, &statement).await;
         let response = response.inspect_err(|_| self.end(position, outcome, Vec::new()));
         let cells = response?.concat();

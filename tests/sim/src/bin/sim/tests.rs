@@ -230,6 +230,7 @@ fn transactions_of_every_kind_commit_and_are_restored() {
         "transactions without a lock",
         "reads of one partition",
         "transactions on one partition that return rows",
+        "transactions to forward",
         "restores of transactions",
         "scans",
         "unknown outcomes",
