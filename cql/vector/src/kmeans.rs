@@ -43,7 +43,7 @@ pub(crate) fn two_means(vectors: &[&[f32]], dimension: usize) -> ([Vec<f32>; 2],
     let second = by_distance.get(count * 3 / 4).map_or(first, |far| far.1);
     let mut centroids = [first.to_vec(), second.to_vec()];
     let mut sides = vec![false; count];
-    for _ in 0..ITERATIONS {
+    for iteration in 0..ITERATIONS {
         let leaning = |vector| {
             let [a, b] = centroids
                 .each_ref()
@@ -56,10 +56,16 @@ pub(crate) fn two_means(vectors: &[&[f32]], dimension: usize) -> ([Vec<f32>; 2],
         let cut = order
             .partition_point(|(_, leaning)| *leaning <= 0.0)
             .clamp(least, count - least);
+        let mut has_moved = false;
         for (rank, (at, _)) in order.into_iter().enumerate() {
             if let Some(side) = sides.get_mut(at) {
+                has_moved |= *side != (rank >= cut);
                 *side = rank >= cut;
             }
+        }
+        // The same sides give the same centroids.
+        if !has_moved && iteration > 0 {
+            break;
         }
         centroids = [false, true].map(|wanted| {
             let members = vectors

@@ -36,7 +36,7 @@ use crate::layout::{
 };
 use crate::mark::Mark;
 use crate::vector::filter_cache::PostingsChange;
-use crate::vector::layout::{Member, header_key};
+use crate::vector::layout::Member;
 use vectors::{Entries, VectorChanges};
 
 /// Operators set the level of these lines by this name.
@@ -523,7 +523,7 @@ impl PostingsBuffer {
     ) -> Result<(), StorageError> {
         for (&id, changes) in &mut self.changes {
             if changes.drops_header {
-                changes.entries = Entries::from([(header_key(id), None)]);
+                changes.entries = Entries::without_header(id);
             }
             let vectors = std::mem::take(&mut changes.vectors);
             let definition = self.indexes.definition(id).filter(|_| vectors.len() > 0);
@@ -553,7 +553,7 @@ impl PostingsBuffer {
                     self.catalog.report_damage(id);
                     tracing::error!(target: LOGGER, keyspace = %table.keyspace, index = %index.name, %error, "a vector index cannot be read; rebuilding it, and scanning meanwhile");
                     self.marks.insert(id, Some(Mark::stale()));
-                    Entries::from([(header_key(id), None)])
+                    Entries::without_header(id)
                 }
                 changed => changed?,
             };
@@ -583,9 +583,7 @@ impl PostingsBuffer {
             };
             let entries = std::mem::take(&mut changes.entries);
             changes.write(id, context, &mut counted)?;
-            for (key, value) in entries {
-                counted(&key, value.as_deref())?;
-            }
+            entries.write(id, &mut counted)?;
         }
         Ok(())
     }

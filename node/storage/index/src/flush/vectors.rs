@@ -9,11 +9,11 @@ use std::sync::Arc;
 use cql_mutation::Postings;
 use cql_schema::{Index, Table, VectorIndex};
 use cql_types::{Seconds, decode_token};
-use cql_vector::{Code, Directory, Growth, Store, padded, rotate};
+use cql_vector::{Changes, Code, Directory, Growth, Store, padded, rotate};
 use node_layout::error::StorageError;
 use node_layout::long_keys::Reader;
 
-use super::{DeadTokens, FlushHost};
+use super::{DeadTokens, FlushHost, WriteEntry};
 use crate::layout::{IndexId, RowKey};
 use crate::vector::cache::VectorCache;
 use crate::vector::layout::{
@@ -26,8 +26,57 @@ const CHANGE_BYTES: usize = 128;
 /// About a quarter of a millisecond of work.
 const POSTINGS_PER_TASK: usize = 128;
 
-/// Keys with their values, or without to delete them.
-pub(super) type Entries = Vec<(Vec<u8>, Option<Vec<u8>>)>;
+/// What a merge changes in the lists of an index. Most of it is encoded only as it is written.
+#[derive(Default)]
+pub(super) struct Entries {
+    /// The keys of the stored postings that it deletes or puts again. They ascend.
+    replaced: Vec<Vec<u8>>,
+    lists: Changes<Member>,
+    /// Centroids and the header, with their values or without to delete them.
+    directory: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+}
+
+impl Entries {
+    /// Makes an index forget its lists.
+    pub(super) fn without_header(id: IndexId) -> Self {
+        Self {
+            directory: BTreeMap::from([(header_key(id), None)]),
+            ..Self::default()
+        }
+    }
+
+    /// Writes them in key order.
+    pub(super) fn write(self, id: IndexId, write: &mut WriteEntry<'_>) -> Result<(), StorageError> {
+        let postings = self.lists.iter().flat_map(|(&list, members)| {
+            let members = members.iter();
+            members.map(move |(member, code)| (member, code.is_some().then_some(list)))
+        });
+        let mut replaced = self.replaced.into_iter().peekable();
+        for (_, member, list) in in_key_order(postings) {
+            let key = member.posting_key(id);
+            while let Some(deleted) = replaced.next_if(|stored| *stored < key) {
+                write(&deleted, None)?;
+            }
+            replaced.next_if_eq(&key);
+            let value = list.map(|list| member.posting_value(list));
+            write(&key, value.as_deref())?;
+        }
+        for deleted in replaced {
+            write(&deleted, None)?;
+        }
+        for (&list, members) in &self.lists {
+            let codes = members.iter().map(|(member, code)| (member, code.as_ref()));
+            for (_, member, code) in in_key_order(codes) {
+                let value = code.map(|code| member.member_value(list, code));
+                write(&member.member_key(id, list), value.as_deref())?;
+            }
+        }
+        for (key, value) in &self.directory {
+            write(key, value.as_deref())?;
+        }
+        Ok(())
+    }
+}
 
 /// A new posting, and the value of its cell.
 type Put = (Member, Box<[u8]>);
@@ -59,8 +108,8 @@ impl VectorChanges {
         bytes
     }
 
-    /// All that changes in the index, in key order. Both readers have all other merges that changed its lists, and not this
-    /// one; `lists` fails for lost entries.
+    /// All that changes in the index. Both readers have all other merges that changed its lists, and not this one;
+    /// `lists` fails for lost entries.
     pub(super) fn apply(
         self,
         id: IndexId,
@@ -97,10 +146,10 @@ impl VectorChanges {
         };
         let stored = context.map_items(Arc::clone(&keys), POSTINGS_PER_TASK, read)?;
         let mut growth = Growth::new(store, context, before, last_id);
-        let mut entries = Entries::new();
+        let mut replaced = Vec::new();
         for (key, stored) in keys.iter().zip(stored) {
             if let Some(posting) = stored {
-                entries.push((key.clone(), None));
+                replaced.push(key.clone());
                 if let Some((member, list)) = posting {
                     growth.remove(list, member);
                 }
@@ -108,24 +157,14 @@ impl VectorChanges {
         }
         context.count_skipped_vectors(growth.insert(&added)?);
         let (after, changes, last_id) = growth.finish()?;
-        // The keys of members come in order. Kept together, they are one run that the sort need only merge.
-        let mut listed = Entries::new();
-        for (list, members) in changes {
-            for (member, code) in members {
-                let posting = code.is_some().then(|| member.posting_value(list));
-                entries.push((member.posting_key(id), posting));
-                let value = code.map(|code| member.member_value(list, &code));
-                listed.push((member.member_key(id, list), value));
-            }
-        }
-        entries.append(&mut listed);
+        let mut directory = BTreeMap::new();
         let before = header.as_ref().map(|header| &header.directory);
         for list in before
             .iter()
             .flat_map(|before| before.lists())
             .filter(|list| after.get(list.id).is_none())
         {
-            entries.push((centroid_key(id, list.id), None));
+            directory.insert(centroid_key(id, list.id), None);
         }
         for list in after
             .lists()
@@ -133,24 +172,31 @@ impl VectorChanges {
             .filter(|list| before.is_none_or(|before| before.get(list.id).is_none()))
         {
             let centroid = encode_centroid(&list.centroid);
-            entries.push((centroid_key(id, list.id), Some(centroid)));
+            directory.insert(centroid_key(id, list.id), Some(centroid));
         }
-        entries.push((header_key(id), Some(encode_header(last_id, after.lists()))));
-        Ok(in_key_order(entries))
+        directory.insert(header_key(id), Some(encode_header(last_id, after.lists())));
+        Ok(Entries {
+            replaced,
+            lists: changes,
+            directory,
+        })
     }
 }
 
-/// Leaves one entry for each key: its last put, or else a delete.
-fn in_key_order(mut entries: Entries) -> Entries {
-    entries.sort_by(|a, b| a.0.cmp(&b.0));
-    entries.dedup_by(|(key, value), (kept_key, kept)| {
-        let is_repeated = key == kept_key;
-        if is_repeated && value.is_some() {
-            *kept = value.take();
+/// Leaves one change for each key: its last put, or else a delete. Each begins with the front of its member.
+fn in_key_order<'m, T>(
+    changes: impl Iterator<Item = (&'m Member, Option<T>)>,
+) -> Vec<(u64, &'m Member, Option<T>)> {
+    let mut changes = Vec::from_iter(changes.map(|(member, put)| (member.front, member, put)));
+    changes.sort_by(|a, b| a.0.cmp(&b.0).then_with(|| a.1.cmp_keys(b.1)));
+    changes.dedup_by(|next, kept| {
+        let is_repeated = next.0 == kept.0 && next.1.cmp_keys(kept.1).is_eq();
+        if is_repeated && next.2.is_some() {
+            std::mem::swap(next, kept);
         }
         is_repeated
     });
-    entries
+    changes
 }
 
 /// The lists before a merge, and the vectors before and in it.
@@ -223,15 +269,59 @@ impl Store for StoredVectors {
 
 #[cfg(test)]
 mod tests {
+    use cql_types::Space;
+
     use super::*;
 
+    const ID: IndexId = IndexId {
+        space: Space(7),
+        number: 3,
+    };
+
+    fn member(front: u64, rest: &[u8], expiry: i64) -> Member {
+        Member {
+            front,
+            position: [&front.to_be_bytes()[..], rest].concat().into(),
+            digest: [5; 8],
+            expires_at: Seconds(expiry),
+        }
+    }
+
     #[test]
-    fn the_last_put_of_a_key_wins_over_its_other_entries() {
-        let entry = |(key, value): (u8, Option<u8>)| (vec![key], value.map(|value| vec![value]));
-        let of_first = [None, Some(7), Some(8), None].map(|value| (1, value));
-        let others = [(3, Some(9)), (2, None), (2, None)];
-        let entries = others.into_iter().chain(of_first).map(entry).collect();
-        let expected = [(1, Some(8)), (2, None), (3, Some(9))].map(entry);
-        assert_eq!(in_key_order(entries), expected);
+    fn each_key_is_written_once_and_in_order_and_a_put_wins() {
+        let code = Code::new(&[1.0; 64], &[0.0; 64]);
+        let put = |member: &Member| (member.clone(), Some(code.clone()));
+        let delete = |member: &Member| (member.clone(), None);
+        // The key of the longer position comes first, since the digest follows the shorter one.
+        let [moved, longer] = [member(2, &[], 1), member(2, &[4], 1)];
+        let [old, renewed] = [1, 2].map(|expiry| member(4, &[], expiry));
+        let [first, between, last] = [1, 3, 5].map(|front| member(front, &[], 1));
+        let replaced = [&first, &between, &old, &last].map(|member| member.posting_key(ID));
+        let gains = [put(&moved), put(&longer), delete(&old), put(&renewed)];
+        let entries = Entries {
+            replaced: replaced.into(),
+            lists: BTreeMap::from([
+                (8, BTreeMap::from(gains)),
+                (9, BTreeMap::from([delete(&moved)])),
+            ]),
+            ..Entries::without_header(ID)
+        };
+        let mut expected = BTreeMap::from([(moved.member_key(ID, 9), None)]);
+        expected.insert(header_key(ID), None);
+        for member in [first, between, last] {
+            expected.insert(member.posting_key(ID), None);
+        }
+        for member in [moved, longer, renewed] {
+            expected.insert(member.posting_key(ID), Some(member.posting_value(8)));
+            let value = member.member_value(8, &code);
+            expected.insert(member.member_key(ID, 8), Some(value));
+        }
+        let mut written = Vec::new();
+        let result = entries.write(ID, &mut |key, value| {
+            written.push((key.to_vec(), value.map(<[u8]>::to_vec)));
+            Ok(())
+        });
+        result.unwrap();
+        assert_eq!(written, Vec::from_iter(expected));
     }
 }

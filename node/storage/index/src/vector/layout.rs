@@ -9,6 +9,7 @@
 //!
 //! Numbers are big-endian in keys and little-endian in values. The digest is that of the vector.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use backend::Direction;
@@ -33,6 +34,8 @@ const LIST_BYTES: usize = 20;
 /// One vector of a row.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Member {
+    /// The first bytes of the position. They decide most comparisons, which then follow no pointer.
+    pub front: u64,
     /// The position of the row.
     pub position: Arc<[u8]>,
     /// Tells this vector from other versions of the cell.
@@ -45,9 +48,21 @@ impl Member {
     /// `None` if the posting is not that of a vector.
     pub fn of(stored: &StoredPosting<'_>) -> Option<Self> {
         Some(Self {
+            front: u64::from_be_bytes(*stored.position.first_chunk()?),
             position: stored.position.into(),
             digest: stored.posting.path.try_into().ok()?,
             expires_at: stored.posting.expires_at,
+        })
+    }
+
+    /// The order of the keys of two members, as postings and in one list.
+    pub fn cmp_keys(&self, other: &Self) -> Ordering {
+        let shared = self.position.len().min(other.position.len());
+        let (own, own_rest) = self.position.split_at(shared);
+        let (theirs, their_rest) = other.position.split_at(shared);
+        own.cmp(theirs).then_with(|| {
+            let own = own_rest.iter().chain(&self.digest);
+            own.cmp(their_rest.iter().chain(&other.digest))
         })
     }
 
@@ -183,8 +198,9 @@ mod tests {
         #![proptest_config(ProptestConfig { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
         #[test]
-        fn a_posting_names_its_member_and_list(position: Vec<u8>, digest: [u8; 8], expiry: i64, list: u64) {
-            let member = Member { position: position.into(), digest, expires_at: Seconds(expiry) };
+        fn a_posting_names_its_member_and_list(front: u64, rest: Vec<u8>, digest: [u8; 8], expiry: i64, list: u64) {
+            let position = [&front.to_be_bytes()[..], &rest].concat();
+            let member = Member { front, position: position.into(), digest, expires_at: Seconds(expiry) };
             let read = Member::of_posting(&member.posting_key(ID), &member.posting_value(list));
             prop_assert_eq!(read, Some((member, list)));
         }
