@@ -107,12 +107,6 @@ impl Indexes {
         self.marks_of(space).next().is_some()
     }
 
-    /// Whether the table of a space has a vector index.
-    pub fn has_vector_index(&self, space: Space) -> bool {
-        self.table(space)
-            .is_some_and(|table| attached(table).any(|index| index.vector().is_some()))
-    }
-
     /// Whether a rebuild of the index was requested and has not begun.
     pub fn must_rebuild(&self, id: IndexId) -> bool {
         self.rebuilds.contains(&id)

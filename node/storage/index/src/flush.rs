@@ -31,6 +31,7 @@ use node_layout::long_keys::Reader;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::catalog::{IndexCatalog, Indexes, attached};
+use crate::change_bytes::{ChangeBytes, TERM_CHANGE_BYTES};
 use crate::layout::{
     ENTRY_POSTINGS_BYTES_MAX, IndexId, PREFIX_BYTES, PostingValue, RowKey, StoredPosting,
 };
@@ -60,6 +61,8 @@ struct Change {
     end: u32,
     value: Option<PostingValue>,
 }
+
+const _: () = assert!(size_of::<Change>() <= TERM_CHANGE_BYTES);
 
 impl Change {
     fn key<'k>(&self, keys: &'k [u8]) -> &'k [u8] {
@@ -95,7 +98,7 @@ impl Changes {
             end: length_u32(self.keys.len()),
             value,
         });
-        self.keys.len() - start + size_of::<Change>()
+        self.keys.len() - start + TERM_CHANGE_BYTES
     }
 
     fn append(&mut self, other: Self) {
@@ -178,8 +181,8 @@ pub struct PostingsBuffer {
     space: (Space, Option<Arc<Table>>),
     put_bytes: usize,
     deleted_bytes: usize,
-    /// What its puts may take beside its shares. Its deletes may take half as much.
-    pub allowance_bytes: usize,
+    /// What it may take beside its shares, because its memtable has reserved that.
+    pub allowance: ChangeBytes,
     /// Shares of the memory for postings, beside its own.
     borrowed: Vec<OwnedSemaphorePermit>,
     /// They last until its postings are installed, or it has failed.
@@ -205,7 +208,7 @@ impl PostingsBuffer {
             space: (Space::STORE, None),
             put_bytes: 0,
             deleted_bytes: 0,
-            allowance_bytes: 0,
+            allowance: ChangeBytes::default(),
             borrowed: Vec::new(),
             announced: Vec::new(),
             counts: (0, 0),
@@ -347,18 +350,24 @@ impl PostingsBuffer {
                 .is_some_and(|mark| !stops_at_mark || mark.covers(key))
     }
 
-    fn bytes_max(&self) -> usize {
-        self.catalog.share_bytes * (1 + self.borrowed.len()) + self.allowance_bytes
+    fn bytes_max(&self) -> ChangeBytes {
+        let share_bytes = self.catalog.share_bytes * (1 + self.borrowed.len());
+        ChangeBytes {
+            puts: share_bytes + self.allowance.puts,
+            deletes: share_bytes / 2 + self.allowance.deletes,
+        }
     }
 
     fn is_full(&self, id: IndexId) -> bool {
         let has_too_many_keys = |changes: &Changes| changes.keys.len() > KEYS_BYTES_MAX;
-        self.put_bytes > self.bytes_max() || self.changes.get(&id).is_some_and(has_too_many_keys)
+        self.put_bytes > self.bytes_max().puts
+            || self.changes.get(&id).is_some_and(has_too_many_keys)
     }
 
     /// Takes the shares that it needs, as far as other merges have left any.
     fn borrow_memory(&mut self) {
-        while self.put_bytes.max(2 * self.deleted_bytes) > self.bytes_max()
+        while (self.put_bytes > self.bytes_max().puts
+            || self.deleted_bytes > self.bytes_max().deletes)
             && let Ok(share) = Arc::clone(&self.catalog.spare_shares).try_acquire_owned()
         {
             self.borrowed.push(share);
@@ -437,7 +446,7 @@ impl PostingsBuffer {
                 None => postings.clear(),
             }
         }
-        let deleted_bytes_max = self.bytes_max() / 2;
+        let deleted_bytes_max = self.bytes_max().deletes;
         let changes = self.changes.entry(id).or_default();
         let [partition, kind, clustering] = row.position();
         let mut push = |mut posting: Posting<'_>, is_put: bool| {

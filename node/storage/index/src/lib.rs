@@ -19,6 +19,7 @@ pub mod bugs;
 pub mod built;
 pub mod candidates;
 pub mod catalog;
+pub mod change_bytes;
 mod cursor;
 pub mod flush;
 pub mod layout;

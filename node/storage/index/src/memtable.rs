@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_mutation::{LongCell, PartitionUpdate, Postings, RowRef};
+use cql_mutation::{LongCell, OVERFLOW_TERM, PartitionUpdate, Postings, RowRef};
 use cql_schema::{Index, Table};
 use cql_types::{PartitionKey, Space, Token, encode_partition_key, encode_token};
 use node_layout::space::SpaceRange;
 use parking_lot::Mutex;
 
 use super::catalog::{IndexCatalog, attached};
+use super::change_bytes::{ChangeBytes, term_bytes, vector_delete_bytes, vector_put_bytes};
 use super::layout::{ENTRY_POSTINGS_BYTES_MAX, IndexId, RowKey, ShortKey};
 use super::vector::memtable::{MemtableVectors, VectorSet};
 
@@ -56,6 +57,10 @@ pub struct MemtablePostings {
     /// For each space the table as of its first write, and a set for each of its attached indexes.
     spaces: BTreeMap<Space, (Arc<Table>, Vec<IndexSet>)>,
     bytes: usize,
+    /// What the postings take in the flush, if each replaces a stored one.
+    in_flush: ChangeBytes,
+    has_vector_index: bool,
+    allowance: ChangeBytes,
     /// Whether it has as many vectors as a search should scan.
     pub is_full: bool,
     partition: Vec<u8>,
@@ -82,9 +87,19 @@ impl MemtablePostings {
             return;
         };
         let sets = Vec::from_iter(attached(table).map(IndexSet::new));
+        self.has_vector_index |= attached(table).any(|index| index.vector().is_some());
         if !sets.is_empty() {
             self.spaces.insert(space, (Arc::clone(table), sets));
         }
+    }
+
+    /// What its flush needs beside its share of the memory for postings. The memtable counts it as its own.
+    ///
+    /// Only a memtable with a vector index has any. All shards may wait for the lists at once and leave nothing to borrow,
+    /// which must send no index back to its build.
+    #[inline]
+    pub const fn allowance(&self) -> ChangeBytes {
+        self.allowance
     }
 
     /// Whether any space of the memtable has an index.
@@ -156,6 +171,8 @@ impl MemtablePostings {
                 clustering,
                 part: None,
             };
+            let position = key.position();
+            let position_bytes: usize = position.iter().map(|part| part.len()).sum();
             for (index, set) in attached(table).zip(sets) {
                 let set = match set {
                     IndexSet::Terms(set) => set,
@@ -165,9 +182,13 @@ impl MemtablePostings {
                         if let Some(vector) = self.postings.vector() {
                             let mut set = set.lock();
                             let before = set.heap_bytes();
-                            set.add(&key.position().concat(), vector);
+                            set.add(&position.concat(), vector);
                             self.bytes += set.heap_bytes().saturating_sub(before);
                             self.is_full |= set.is_full();
+                            self.in_flush.puts += vector_put_bytes(position_bytes, vector);
+                        }
+                        if self.postings.vector().is_some() || row.deletion().is_some() {
+                            self.in_flush.deletes += vector_delete_bytes(position_bytes);
                         }
                         continue;
                     }
@@ -180,10 +201,14 @@ impl MemtablePostings {
                 self.postings.set(table, index, &key.with_row(row), room);
                 let mut set = set.lock();
                 for posting in self.postings.iter() {
-                    let position = key.position();
-                    let mut entry = ShortKey::with_capacity(
-                        posting.term.len() + position.iter().map(|part| part.len()).sum::<usize>(),
-                    );
+                    let mut in_flush = term_bytes(&posting, position_bytes);
+                    if posting.term == OVERFLOW_TERM {
+                        // The flush may have room for the real postings, which are about as long as the row.
+                        in_flush += row.as_bytes().len().min(ENTRY_POSTINGS_BYTES_MAX);
+                    }
+                    self.in_flush.puts += in_flush;
+                    self.in_flush.deletes += in_flush;
+                    let mut entry = ShortKey::with_capacity(posting.term.len() + position_bytes);
                     entry.extend_from_slice(posting.term);
                     position
                         .iter()
@@ -194,6 +219,9 @@ impl MemtablePostings {
                     }
                 }
             }
+        }
+        if self.has_vector_index {
+            self.allowance = self.in_flush.beyond(catalog.share_bytes);
         }
         self.bytes - before
     }

@@ -435,9 +435,10 @@ impl Memtable {
         })
     }
 
-    /// About the bytes of memory that it takes.
+    /// About the bytes of memory that it takes, with those that it reserves for its flush.
     pub(crate) fn bytes(&self) -> usize {
-        self.bytes
+        let allowance = self.postings.allowance();
+        self.bytes + allowance.puts + allowance.deletes
     }
 
     #[inline]

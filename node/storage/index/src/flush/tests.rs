@@ -99,7 +99,7 @@ fn a_build_that_starts_over_forgets_what_was_built_ahead() {
 #[test]
 fn no_allowance_lets_keys_outgrow_their_offsets() {
     let mut flush = PostingsBuffer::new(&built_ahead(), InjectedBugs::NONE);
-    flush.allowance_bytes = 16 << 30;
+    flush.allowance.puts = 16 << 30;
     flush.put_bytes = KEYS_BYTES_MAX + 1;
     assert!(!flush.is_full(ID), "vectors have no offsets");
     // Nothing touches these pages, so they take no memory.

@@ -14,14 +14,12 @@ use node_layout::error::StorageError;
 use node_layout::long_keys::Reader;
 
 use super::{DeadTokens, FlushHost, WriteEntry};
+use crate::change_bytes::{VECTOR_CHANGE_BYTES, vector_put_bytes};
 use crate::layout::{IndexId, RowKey};
 use crate::vector::cache::VectorCache;
 use crate::vector::layout::{
     Member, centroid_key, encode_centroid, encode_header, header_key, visit_members,
 };
-
-/// About what a change takes beside its position and its vector.
-const CHANGE_BYTES: usize = 128;
 
 /// About a quarter of a millisecond of work.
 const POSTINGS_PER_TASK: usize = 128;
@@ -95,7 +93,7 @@ impl VectorChanges {
 
     /// Returns the bytes that it takes.
     pub(super) fn put(&mut self, id: IndexId, member: Member, vector: &[u8]) -> usize {
-        let bytes = CHANGE_BYTES + 2 * member.position.len() + vector.len();
+        let bytes = vector_put_bytes(member.position.len(), vector);
         self.postings
             .insert(member.posting_key(id), Some((member, vector.into())));
         bytes
@@ -103,7 +101,7 @@ impl VectorChanges {
 
     /// Returns the bytes that it takes.
     pub(super) fn delete(&mut self, key: Vec<u8>) -> usize {
-        let bytes = CHANGE_BYTES + key.len();
+        let bytes = VECTOR_CHANGE_BYTES + key.len();
         self.postings.entry(key).or_default();
         bytes
     }

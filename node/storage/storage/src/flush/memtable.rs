@@ -87,13 +87,7 @@ impl MemtableFlush {
             Origin::Log(log) if log.shard == LogId::LOCAL => WorkBudget::UNLIMITED,
             Origin::Log(_) | Origin::Replay | Origin::Import => WorkBudget::SHADOW,
         };
-        let has_vector_index = |space: Space| sink.postings.indexes.has_vector_index(space);
-        if matches!(memtable.origin(), Origin::Log(_))
-            && memtable.usage_by_space().into_keys().any(has_vector_index)
-        {
-            // All shards may wait for the lists at once and leave nothing to borrow, which must send no index back to its build.
-            sink.postings.allowance_bytes = memtable.bytes();
-        }
+        sink.postings.allowance = memtable.postings().allowance();
         Self {
             memtable,
             rules: context.catalogs.spaces.rules(),

@@ -647,6 +647,30 @@ fn a_memtable_with_vectors_sends_no_index_back_to_its_build(
     });
 }
 
+/// The share of a flush is half of the budget of memtables, and one write exceeds it.
+#[test]
+fn a_memtable_counts_the_copies_of_vectors_beyond_the_share_of_its_flush() {
+    const ROWS: u64 = 200;
+    let unflushed = |memtable_bytes: u64| {
+        run(async move {
+            let mut world = World::new(1);
+            world.memtable_bytes = memtable_bytes;
+            let mut run = Run::new(world, Similarity::Cosine, EXHAUSTIVE, 1).await;
+            let (table, time) = (Arc::clone(&run.instance.table), run.deletion().timestamp);
+            let mut update = PartitionUpdateBuilder::new();
+            for row in 0..ROWS {
+                let (mut cells, vector) = (RowBuilder::new(), run.vector(0, DIMENSION));
+                cells.set(number(&table, "v"), time, &vector);
+                update.row(clustering(&table, row, 0), cells.take());
+            }
+            run.apply(1, &mut update).await;
+            run.instance.shards[0].status().unflushed_bytes
+        })
+    };
+    let copies = ROWS * 4 * u64::from(DIMENSION);
+    assert!(unflushed(64 << 10) > unflushed(64 << 20) + copies);
+}
+
 #[test]
 fn vectors_go_with_their_tablet_and_their_table() {
     run(async {
