@@ -53,6 +53,7 @@ pub(crate) fn run(setup: &Setup) -> BenchResult {
         "table with",
         "CPU µs/write",
         "serial share",
+        "under the lock",
         "file reads per flushed row",
     ]);
     for case in &CASES {
@@ -63,7 +64,7 @@ pub(crate) fn run(setup: &Setup) -> BenchResult {
 }
 
 /// Inserts rows, and then overwrites half as many. Only the default engine flushes on several threads.
-fn measure(setup: &Setup, case: &Case) -> BenchResult<[String; 4]> {
+fn measure(setup: &Setup, case: &Case) -> BenchResult<[String; 5]> {
     let (value, keys, memory) = if case.has_vectors {
         let vector = format!("vector<float, {DIMENSION}>");
         (vector, setup.rows / 10, "1GB")
@@ -83,34 +84,46 @@ fn measure(setup: &Setup, case: &Case) -> BenchResult<[String; 4]> {
     server.connection.query(case.definition)?;
     // The writes must not meet the build.
     server.settle()?;
-    let (total_before, serial_before) = cpu_seconds(&server)?;
+    let before = seconds(&server)?;
     let writes = keys + keys / 2;
     write(&mut server.connection, case, keys, writes)?;
     server.settle()?;
-    let (total, serial) = cpu_seconds(&server)?;
-    let (total, serial) = (total - total_before, serial - serial_before);
+    let after = seconds(&server)?;
+    let total = after.cpu - before.cpu;
+    let share = |seconds: f64| format!("{:.1} %", seconds / total * 100.0);
     Ok([
         case.name.to_owned(),
         format!("{:.1}", total * 1e6 / writes as f64),
-        format!("{:.1} %", serial / total * 100.0),
+        share(after.serial - before.serial),
+        share(after.locked - before.locked),
         format!("{:.3}", flush_reads(&server)?),
     ])
 }
 
-/// The CPU time of all threads so far, and its serial part.
-fn cpu_seconds(server: &Server) -> BenchResult<(f64, f64)> {
-    // One flush worker at a time has this lock. With few cores it also does tasks that offload threads could take.
-    let locked_micros = server
-        .node
-        .metric("messina_vector_lock_microseconds_total")?;
-    let (mut total, mut serial) = (0.0, locked_micros / 1e6);
-    for (name, seconds) in thread_times(server.node.usage())? {
-        total += seconds;
+/// What a node has spent so far.
+struct Seconds {
+    /// The CPU time of all threads.
+    cpu: f64,
+    /// The part of it that more cores cannot take, and the waits of installs under the lock of vector lists.
+    serial: f64,
+    /// All the time under that lock. With few cores it includes waits for a CPU, and tasks that offload threads could take.
+    locked: f64,
+}
+
+fn seconds(server: &Server) -> BenchResult<Seconds> {
+    let node = &server.node;
+    let mut spent = Seconds {
+        cpu: 0.0,
+        serial: node.metric("messina_vector_serial_microseconds_total")? / 1e6,
+        locked: node.metric("messina_vector_lock_microseconds_total")? / 1e6,
+    };
+    for (name, seconds) in thread_times(node.usage())? {
+        spent.cpu += seconds;
         if is_serial(&name, SHARDS) {
-            serial += seconds;
+            spent.serial += seconds;
         }
     }
-    Ok((total, serial))
+    Ok(spent)
 }
 
 /// Writes each key once, and then keys that are drawn uniformly. Every write changes the indexed columns.

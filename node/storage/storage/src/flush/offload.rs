@@ -18,6 +18,7 @@ use tokio::sync::Semaphore;
 pub(crate) struct OffloadedTime {
     background: BackgroundBudget,
     sum: Arc<Mutex<Duration>>,
+    left: Arc<Mutex<Duration>>,
 }
 
 impl OffloadedTime {
@@ -25,12 +26,18 @@ impl OffloadedTime {
         Self {
             background: background.clone(),
             sum: Arc::default(),
+            left: Arc::default(),
         }
     }
 
     /// The sum so far, which never falls.
     pub(crate) fn so_far(&self) -> Duration {
         *self.sum.lock()
+    }
+
+    /// The CPU time that the worker has spent on tasks that enough free threads would have taken. It never falls.
+    pub(crate) fn left_to_worker(&self) -> Duration {
+        *self.left.lock()
     }
 
     fn measure_task<T>(&self, task: impl FnOnce() -> T) -> T {
@@ -95,20 +102,26 @@ impl OffloadThreads {
             results: (0..count).map(|_| Mutex::new(None)).collect(),
             next: AtomicUsize::new(0),
         });
-        let (shared, time) = (Arc::downgrade(&tasks), time.clone());
+        let (shared, offloaded) = (Arc::downgrade(&tasks), time.clone());
         self.start_jobs(name, count.saturating_sub(1), move || {
             // A task that fails here is left to the worker. That includes those with long blocks, whose copies must not grow
             // with the number of threads.
             let run_next = |tasks: Arc<Tasks<T, E>>| {
-                time.measure_task(|| long_blocks::refusing(|| tasks.run_next()).unwrap_or(false))
+                offloaded
+                    .measure_task(|| long_blocks::refusing(|| tasks.run_next()).unwrap_or(false))
             };
             while shared.upgrade().is_some_and(run_next) {
                 yield_cpu();
             }
         });
-        while tasks.run_next()? {
+        // With any number of threads, the worker would take one task and repeat those that are unfinished.
+        let mut has_run = tasks.run_next()?;
+        let watch = time.background.cpu_watch();
+        while has_run {
             pause();
+            has_run = tasks.run_next()?;
         }
+        *time.left.lock() += watch.cpu_time();
         let mut results = Vec::with_capacity(count);
         for (at, slot) in tasks.results.iter().enumerate() {
             let finished = slot.lock().take();
@@ -177,6 +190,21 @@ mod tests {
             assert!(steps.settle(10));
             assert_eq!(threads.permits.available_permits(), 3);
         }
+    }
+
+    #[test]
+    fn only_the_tasks_after_its_first_count_as_left_to_the_worker() {
+        const TASK: Duration = Duration::from_millis(2);
+        let ((_steps, threads), background) = (threads(), BackgroundBudget::default());
+        let (time, all) = (OffloadedTime::new(&background), background.cpu_watch());
+        let task = move |_: usize| {
+            let watch = background.cpu_watch();
+            while watch.cpu_time() < TASK {}
+            Ok::<(), ()>(())
+        };
+        threads.run_tasks("test", &time, 2, task, || ()).unwrap();
+        let left = time.left_to_worker();
+        assert!(TASK <= left && left + TASK <= all.cpu_time(), "{left:?}");
     }
 
     #[test]

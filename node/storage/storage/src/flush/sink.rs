@@ -18,6 +18,7 @@ use node_env::injected_bug;
 
 use super::FlushContext;
 use super::hidden::HiddenEntries;
+use super::list_time::ListTime;
 use super::stored_metadata::NumberChange;
 use super::turn::Turn;
 use crate::engine::operands::rule::{BlindWrite, OperandRule};
@@ -550,7 +551,9 @@ impl Sink {
     /// Installs everything: atomic, durable, visible. Without an entry there is nothing to install.
     pub(crate) fn finish(&mut self, context: &FlushContext) -> Result<(), StorageError> {
         self.pass_hidden(None)?;
-        if self.postings.list_spaces().next().is_some() {
+        let changes_lists = self.postings.list_spaces().next().is_some();
+        let list_time = changes_lists.then(|| ListTime::start(context));
+        if changes_lists {
             self.renew_snapshot(context)?;
         }
         let none = PostingsBuffer::new(&context.catalogs.indexes, context.bugs);
@@ -567,9 +570,13 @@ impl Sink {
         for (key, value) in std::mem::take(&mut self.last) {
             self.write(&key, value.as_deref())?;
         }
+        let install = changes_lists.then(|| context.background.cpu_watch());
         self.install(context)?;
         self.observer.submit();
         postings.installed(context);
+        if let Some((time, install)) = list_time.zip(install) {
+            time.count(&install, context);
+        }
         std::mem::take(&mut self.stats).count(&context.counters);
         Ok(())
     }

@@ -278,14 +278,7 @@ impl FlushLoop {
     }
 
     fn step(&mut self, mut running: Running) {
-        let background = &self.context.background;
-        let watch = running.lists.is_some().then(|| background.cpu_watch());
-        let stepped = running.job.step(&mut self.context);
-        if let Some(watch) = watch {
-            let micros = u64::try_from(watch.cpu_time().as_micros()).unwrap_or(u64::MAX);
-            self.context.counters.list_lock_micros.add(micros);
-        }
-        match stepped {
+        match running.job.step(&mut self.context) {
             Ok(Step::More) => {
                 running.lists = self.list_lock_for(&*running.job);
                 self.running.push_front(running);
