@@ -10,7 +10,8 @@
 //!
 //! In that order alone, a flow that is slightly ahead would wait for a turn of every other. So after each turn in order, the
 //! flows of its level with the shortest turns may pass the queue for half as long. A light client thus waits for about one
-//! round, however many heavy ones there are.
+//! round, however many heavy ones there are, unless lighter ones use up that time. Passing takes up to about a third of a
+//! level's time, and only the rest is divided evenly.
 //!
 //! A turn is one poll. Nothing waits for a flow to take its turn, so a future that nobody polls holds up no other.
 //! A class is current while its task is polled, so it is not passed down; requests to other shards carry its [`Share`].

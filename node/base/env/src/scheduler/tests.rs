@@ -151,6 +151,25 @@ fn a_light_flow_passes_heavy_ones_that_arrive_at_once(#[case] units_once: u32) {
     });
 }
 
+#[rstest]
+#[case::one_beside_many_heavy_ones(1, 10)]
+#[case::a_flood(50, 2)]
+fn light_flows_that_pass_leave_each_other_flow_half_of_an_even_part(
+    #[case] light: usize,
+    #[case] heavy: usize,
+) {
+    run(async {
+        let shard = shard();
+        let turns = [vec![1_u32; light], vec![3], vec![10; heavy]].concat();
+        let start = |units: u32| keep_working(&shard, None, units);
+        let done = Vec::from_iter(turns.into_iter().map(start));
+        sleep(Duration::from_secs(2)).await;
+        let done = Vec::from_iter(done.iter().map(|done| done.get()));
+        let even = done.iter().sum::<u32>() / u32::try_from(done.len()).unwrap();
+        assert!(done.iter().all(|done| *done * 2 > even), "{done:?}");
+    });
+}
+
 #[test]
 fn a_stream_of_short_tasks_does_not_starve_a_flow() {
     run(async {
