@@ -165,7 +165,8 @@ impl Lists {
         let (start, (position, updates)) = (self.context.tick(), self.begin(writes));
         let rows = Vec::from_iter(reads.iter().map(|list| self.row(*list)));
         let mut statement = transaction(&rows, condition.as_deref(), &updates);
-        if kind == RETURNING && self.context.setup.has_conditional_batches && position % 2 == 0 {
+        let may_forward = kind == RETURNING && self.context.setup.has_conditional_batches;
+        if may_forward && position.is_multiple_of(2) {
             (kind, statement) = ("transactions to forward", with_range(&statement, rows[0]));
         }
         let (outcome, response) = self.context.send(client, kind, &statement).await;
