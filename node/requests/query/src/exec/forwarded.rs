@@ -29,9 +29,6 @@ const MEMORY_BYTES: usize = 16 << 20;
 /// What a transaction takes beside those.
 const OVERHEAD_BYTES: usize = 4 << 10;
 
-/// A plan takes a few times its text.
-const PLAN_FACTOR: usize = 8;
-
 /// Serves one shard.
 pub(super) struct ForwardedTransactions {
     /// It holds this.
@@ -117,13 +114,13 @@ impl ForwardedTransactions {
             return None;
         }
         let (keyspace, text) = (forwarded.keyspace, forwarded.text);
-        let bytes = OVERHEAD_BYTES + request.statement.len() + PLAN_FACTOR * text.len();
-        let (mut memory, has_values) =
-            (reserve(&self.memory, bytes)?, !forwarded.values.is_empty());
+        let mut memory = reserve(&self.memory, OVERHEAD_BYTES + request.statement.len())?;
+        let has_values = !forwarded.values.is_empty();
         let planned = self
             .plans
             .plan_forwarded(&state, keyspace, text, has_values);
         let statement = planned.ok()?;
+        reserve_more(&mut memory, statement.bytes)?;
         let kind = match &statement.kind {
             StatementKind::Explain(explain) if explain.analyzes => &explain.explained,
             kind => kind,
