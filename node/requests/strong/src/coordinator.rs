@@ -107,6 +107,7 @@ impl Transaction {
                 timeout,
                 queue_max: None,
                 confirms: false,
+                is_forwarded: false,
                 accesses: Vec::new(),
                 bytes_left: Cell::new(READ_BYTES_MAX),
                 time: Cell::new(WriteTime::MIN),
@@ -482,6 +483,7 @@ impl StrongClient {
             ..context
         };
         let mut transaction = Transaction::begin(self, locking, lock_deadline.remaining());
+        transaction.requests.is_forwarded = true;
         let Ok((result, mutations)) = body(&mut transaction).await else {
             return Ok(None);
         };

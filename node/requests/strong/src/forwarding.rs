@@ -1,6 +1,7 @@
 //! Forwards the statement of a transaction on one partition to its leader, which runs it without crossing the network.
 //!
-//! A statement is sent once, and is never forwarded again. Its bytes and those of its result mean nothing to this crate.
+//! A statement is sent once, and is never forwarded again. Its bytes mean nothing to this crate. Nor do those of its result,
+//! except that the first is 1 if it has written.
 
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
@@ -82,14 +83,18 @@ impl StrongClient {
             }
             Err(_) => Err(Refusal::Retry(None)),
         };
+        // As with locks, it counts as a write only if it may have written.
         let result = match response {
             Ok((leader, result)) => {
                 if let Some(leader) = leader.filter(|leader| *leader != host) {
                     self.remember(table, token, leader);
                 }
+                counters.writes.add(u64::from(result.first() == Some(&1)));
                 Ok(result)
             }
             Err(Refusal::Failed(error)) if error.may_be_applied() => {
+                counters.writes.add(1);
+                counters.writes_unknown.add(1);
                 counters.transactions_unknown.add(1);
                 Err(error)
             }

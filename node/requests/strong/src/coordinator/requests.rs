@@ -122,6 +122,8 @@ pub(crate) struct Requests {
     pub(crate) queue_max: Option<NonZeroU8>,
     /// Whether the lock that is being taken [is the only step](Lock::confirms).
     pub(crate) confirms: bool,
+    /// Whether another node coordinates it, and counts its write.
+    pub(crate) is_forwarded: bool,
     /// They are sorted by partition.
     pub(crate) accesses: Vec<Access>,
     /// What the locks that are taken one by one may still read.
@@ -157,6 +159,20 @@ impl Requests {
         let target = (table, client.state().last_truncation([table.id]));
         let operation = Arc::new(Operation::Transaction(self.resolver.id, step));
         client.submit(target, partition.token, operation, self.context)
+    }
+
+    /// As [`Self::send`], but the step does not count as a write of this node.
+    async fn send_uncounted(
+        &self,
+        partition: Partition,
+        step: Step,
+    ) -> Result<Outcome, WriteError> {
+        let (client, table) = (&self.resolver.client, &self.access(partition).table);
+        let target = (table, client.state().last_truncation([table.id]));
+        let operation = Arc::new(Operation::Transaction(self.resolver.id, step));
+        client
+            .submit_until(target, partition.token, &operation, self.context)
+            .await
     }
 
     fn note_error(&self, error: WriteError) {
@@ -279,7 +295,13 @@ impl Leaders for Requests {
         ticket: Ticket,
         write: Self::Write,
     ) -> Option<bool> {
-        match self.send(partition, Step::Write(ticket, write)).await {
+        let step = Step::Write(ticket, write);
+        let outcome = if self.is_forwarded {
+            Box::pin(self.send_uncounted(partition, step)).await
+        } else {
+            self.send(partition, step).await
+        };
+        match outcome {
             Ok(Outcome::Done) => Some(true),
             other => {
                 let vote = self.failed_vote(other.map(Outcome::into_step));

@@ -117,6 +117,22 @@ fn a_prepared_statement_brings_its_keyspace_its_values_and_its_trace() {
     });
 }
 
+/// A plan that serves other literals has no text that a leader could plan.
+#[test]
+fn statements_of_one_shape_each_bring_their_own_literals() {
+    run(1, async {
+        let bank = Bank::new(InjectedBugs::NONE).await;
+        let mut client = bank.node(3).node.connect(0).await.unwrap();
+        let before = sent(&bank, 3);
+        for amount in 1..=4 {
+            let statement = double(bank.from).replace("v += a.v", &format!("v = a.v + {amount}"));
+            client.query(&statement).await.unwrap();
+        }
+        assert_eq!(sent(&bank, 3), before + 4);
+        assert_eq!(bank.balances().await, [20, 20]);
+    });
+}
+
 #[test]
 fn a_table_with_cdc_captures_it_in_one_round_trip() {
     run(1, async {
@@ -229,9 +245,12 @@ fn a_lost_response_leaves_the_outcome_unknown_and_applies_it_once() {
         assert!(error.contains("may have been"), "{error}");
         let unknown = [1, 3].map(|number| {
             let counters = bank.node(number).node.shared.strong.counters();
-            counters.transactions_unknown.get()
+            [
+                counters.transactions_unknown.get(),
+                counters.writes_unknown.get(),
+            ]
         });
-        assert_eq!(unknown, [0, 1]);
+        assert_eq!(unknown, [[0, 0], [1, 1]]);
         bank.end_injections();
         sleep(3 * SECOND).await;
         assert_eq!(bank.balances().await, [20, 20]);

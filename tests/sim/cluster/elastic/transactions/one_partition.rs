@@ -40,11 +40,13 @@ fn a_transaction_on_one_partition_takes_one_round_trip() {
         let (node, key) = (bank.node(3), bank.from);
         let counts = || {
             let [leader, coordinator] = [1, 3].map(|one| &bank.node(one).node.shared.strong);
+            assert_eq!(leader.counters().transactions.get(), 0);
+            assert_eq!(leader.counters().writes.get(), 0);
             [
-                coordinator.counters().transactions.get() + leader.counters().transactions.get(),
+                coordinator.counters().transactions.get(),
                 coordinator.counters().forwarded.get(),
                 leader.counters().entries_applied.get(),
-                coordinator.counters().writes.get() + leader.counters().writes.get(),
+                coordinator.counters().writes.get(),
             ]
         };
         let (blind, read) = (format!("{};", set(key, 8)), format!("{};", select(key)));
