@@ -309,8 +309,10 @@ impl<'a> Copier<'a> {
         let mut partitions = Vec::with_capacity(keys.len().min(PARTITIONS_MAX));
         let resumed = self.command.resume.as_ref();
         let skip = resumed.and_then(|position| keys.iter().position(|key| *key == position.key));
+        // A turn that ended behind a partition which is done already would be repeated for ever.
+        let done = resumed.is_some_and(|position| position.clustering.is_none());
         for key in keys.iter().skip(skip.unwrap_or(0)) {
-            if self.budget.is_used_up() && !partitions.is_empty() {
+            if self.budget.is_used_up() && partitions.len() > usize::from(done) {
                 return Ok((partitions, Extent::Cut));
             }
             let token = self.table.token(key);
@@ -543,7 +545,7 @@ mod tests {
     use std::ops::Bound;
     use std::sync::Arc;
 
-    use cql_mutation::{Liveness, PART_BYTES, PageLimit, PartitionUpdate, RowBuilder};
+    use cql_mutation::{Liveness, PART_BYTES, PageLimit, PartitionUpdate, Position, RowBuilder};
     use cql_schema::ColumnNumber;
     use cql_types::{ComponentOrder, CqlType, Seconds, WriteTime};
 
@@ -669,6 +671,31 @@ mod tests {
             let copied = copy(&table, &command, &owned_ranges, &[&memtable], budget).unwrap();
             assert_eq!((copied.partitions.len(), copied.extent), expected);
         }
+    }
+
+    #[test]
+    fn a_nearly_full_page_gets_past_a_key_that_is_done() {
+        let table = Table::builder("ks", "t")
+            .partition_key("pk", CqlType::Int)
+            .build()
+            .unwrap();
+        let keys = [0_i32, 1, 2];
+        let keys = keys.map(|pk| PartitionKey::from_components(&[&pk.to_be_bytes()]).unwrap());
+        let mut command = ReadCommand::all_of(&table, Partitions::Keys(keys.to_vec()), Seconds(0));
+        command.page.bytes = 1;
+        command.resume = Some(Box::new(Position {
+            token: table.token(&keys[0]),
+            key: keys[0].clone(),
+            clustering: None,
+            partition_has_rows: true,
+            remaining_rows: None,
+            remaining_in_partition: None,
+        }));
+        let budget = CopyBudget::for_round(&command, 1);
+        let owned_ranges = [SpaceRange::whole(Space(1025))];
+        let copied = copy(&table, &command, &owned_ranges, &[], budget).unwrap();
+        assert_eq!(copied.partitions.last().unwrap().key, keys[1]);
+        assert_eq!(copied.extent, Extent::Cut);
     }
 
     #[test]

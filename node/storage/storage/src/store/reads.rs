@@ -385,6 +385,11 @@ impl ShardStore {
             if command.page.is_tentative() && matches!(command.partitions, Partitions::Keys(_)) {
                 return Err(StorageError::RowOutgrowsPage);
             }
+            // A search of an index can advance without a row.
+            debug_assert!(
+                indexed.is_some() || command.resume.as_ref() != Some(&position),
+                "a round of a read made no progress"
+            );
             command.resume = Some(position);
             command.page = page_left;
             round += 1;
