@@ -302,7 +302,7 @@ impl StrongHandle {
             Gauge "messina_strong_groups_led" = self.led_groups(),
             /// Those that are not idle, and send or expect heartbeats.
             Gauge "messina_strong_groups_awake" = self.awake_groups(),
-            /// Those that have been without a leader that commits for 5 s.
+            /// Those that for 5 s have had no leader, or one that commits nothing.
             Gauge "messina_strong_groups_leaderless" = self.leaderless_groups(),
             /// Those that have stopped after an error, which the log names.
             Gauge "messina_strong_groups_failed" = self.failed_groups(),

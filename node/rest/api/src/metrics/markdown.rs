@@ -17,6 +17,7 @@ A node serves its metrics at `http://127.0.0.1:9180/metrics` (options `prometheu
 The format is Prometheus text 0.0.4, or OpenMetrics 1.0.0 if the `Accept` header prefers it.
 `GET /messina/status` of the [REST API](rest-api.md) returns those of shards, node and service levels as JSON.
 For a scrape configuration and alert rules, see [monitoring](../operations/monitoring.md).
+The [glossary](glossary.md) explains terms such as postings, offload threads and the lists of a vector index.
 
 - Counters restart at 0 with the process.
 - During startup, only `messina_ready`, `scylla_node_operation_mode` and `scylla_raft_group0_status` are exported.
