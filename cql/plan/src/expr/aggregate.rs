@@ -78,15 +78,49 @@ struct FloatSum {
     sum: f64,
     excess: f64,
     plain: f64,
+    /// Whether all numbers count [`FloatSum::SCALE`] times, because the sum for an average has overflowed.
+    is_scaled: bool,
 }
 
 impl FloatSum {
+    /// It is 2⁻¹⁰⁴. A power of two changes no digit, and with this one no number of rows can overflow the sum.
+    const SCALE: f64 = f64::EPSILON * f64::EPSILON;
+
     fn add(&mut self, number: f64) {
         self.plain += number;
         let corrected = number - self.excess;
         let sum = self.sum + corrected;
         self.excess = (sum - self.sum) - corrected;
         self.sum = sum;
+    }
+
+    /// As [`FloatSum::add`], but it does not overflow, because the average of finite numbers is finite.
+    fn add_to_average(&mut self, number: f64) {
+        if self.is_scaled {
+            self.add(number * Self::SCALE);
+            return;
+        }
+        let before = *self;
+        self.add(number);
+        if !self.excess.is_finite() && before.excess.is_finite() && number.is_finite() {
+            *self = Self {
+                sum: before.sum * Self::SCALE,
+                excess: before.excess * Self::SCALE,
+                plain: before.plain * Self::SCALE,
+                is_scaled: true,
+            };
+            self.add(number * Self::SCALE);
+        }
+    }
+
+    fn divided(self, parts: f64) -> f64 {
+        let quotient = self.total() / parts;
+        if self.is_scaled && quotient.is_finite() {
+            // Rounding may have passed the largest number.
+            (quotient / Self::SCALE).clamp(f64::MIN, f64::MAX)
+        } else {
+            quotient
+        }
     }
 
     fn total(self) -> f64 {
@@ -158,6 +192,9 @@ impl Accumulator {
         match number {
             Number::Whole(whole) => self.whole += i128::from(whole),
             Number::Float(float) => self.float.add(float.into()),
+            Number::Double(double) if aggregate == Aggregate::Average => {
+                self.float.add_to_average(double);
+            }
             Number::Double(double) => self.float.add(double),
             Number::Varint(varint) => self.varint += varint,
             Number::Decimal(next) => {
@@ -253,7 +290,7 @@ impl Accumulator {
             Aggregate::Average => self.count.max(1),
         };
         let number = match ty {
-            CqlType::Float | CqlType::Double => Number::Double(self.float.total() / parts as f64),
+            CqlType::Float | CqlType::Double => Number::Double(self.float.divided(parts as f64)),
             CqlType::Varint => Number::Varint(&self.varint / parts),
             CqlType::Decimal => Number::Decimal(self.decimal.clone().unwrap_or_else(zero)),
             _ => Number::Whole((self.whole / i128::from(parts)) as i64),
@@ -309,6 +346,33 @@ mod tests {
             _ if is_padded => i16::from(number).to_be_bytes().to_vec(),
             _ => number.to_be_bytes().to_vec(),
         }
+    }
+
+    #[test]
+    fn only_a_sum_of_doubles_overflows() {
+        let check = |aggregate: Aggregate, numbers: &[f64], expected: f64| {
+            let values = Vec::from_iter(numbers.iter().map(|one| Some(one.to_be_bytes().to_vec())));
+            let state = state_of(aggregate, &CqlType::Double, &values);
+            let found = state.finish(aggregate, &CqlType::Double).unwrap().unwrap();
+            assert_eq!(found, expected.to_be_bytes(), "{numbers:?}");
+        };
+        check(Aggregate::Average, &[1e308, 1e308], 1e308);
+        check(Aggregate::Average, &[f64::MIN; 2], f64::MIN);
+        check(
+            Aggregate::Average,
+            &[1e308, 1e308, -1e308, -1e308, 1.0],
+            0.2,
+        );
+        check(
+            Aggregate::Average,
+            &[1e308, 1e308, f64::NEG_INFINITY],
+            f64::NEG_INFINITY,
+        );
+        check(Aggregate::Average, &[f64::INFINITY, 1.0], f64::INFINITY);
+        check(Aggregate::Average, &[5e-324, 5e-324], 5e-324);
+        check(Aggregate::Sum, &[1e308, 1e308], f64::INFINITY);
+        // The manual lists this as a difference from Cassandra.
+        check(Aggregate::Sum, &[0.1, 1.1, 9.99], 11.190_000_000_000_001);
     }
 
     proptest! {
