@@ -106,6 +106,11 @@ async fn compare_with_serial_scan(members: &[Member], level: Consistency, table:
         ("min(d), max(d), sum(n), avg(n), sum(s)", "LIMIT 1"),
         ("p, c, v, max(writetime(v)), min(c), max(p)", ""),
         (
+            "sum(CAST(v AS bigint)), avg(CAST(v AS smallint)), sum(CAST(p AS varint)), max(CAST(c AS double))",
+            "",
+        ),
+        ("CAST(sum(CAST(s AS bigint)) AS double) / count(s)", ""),
+        (
             "count(*), min(d), sum(v) + 1",
             "WHERE c > 1 ALLOW FILTERING",
         ),
@@ -444,6 +449,18 @@ fn explain_says_what_runs_in_parallel() {
         for (rest, expected) in [
             ("count(*) FROM s.t", Some("after the first page")),
             ("sum(f) FROM s.t", Some("several token ranges")),
+            (
+                "sum(CAST(v AS bigint)) FROM s.t",
+                Some("after the first page"),
+            ),
+            (
+                "avg(CAST(v AS double)) FROM s.t",
+                Some("several token ranges"),
+            ),
+            (
+                "sum(CAST(n AS bigint)) FROM s.t",
+                Some("several token ranges"),
+            ),
             ("p FROM s.t", Some("several token ranges")),
             (by_keys.as_str(), Some("several partitions")),
             ("count(*) FROM s.t WHERE p = 1", None),

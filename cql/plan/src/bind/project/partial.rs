@@ -1,21 +1,22 @@
 //! The aggregates of a statement in a form that another shard or node can compute for a token range.
 //!
 //! ```text
-//! aggregates   for each:  function u8, input u8, column u16
+//! aggregates   for each:  function u8, input (low 4 bits) and cast (high 4 bits) u8, column u16
 //! states       for each:  count i64, sum i128, has a value u8, sum of varints and value, each after its length u32
 //! ```
 //!
-//! Numbers are little-endian. Only what lies in a row as it is can be an input, so no term and no bound value is sent.
+//! Numbers are little-endian. An input lies in a row, and is at most cast, so no term and no bound value is sent.
 
 use std::sync::Arc;
 
 use cql_mutation::ReadResult;
 use cql_schema::{ColumnId, ColumnNumber, Table};
+use cql_syntax::Span;
 use cql_types::{CqlType, Seconds};
 
 use crate::bind::project::context::RowContext;
 use crate::bind::project::row::{RowCells, View};
-use crate::expr::{Accumulator, Aggregate, Term};
+use crate::expr::{Accumulator, Aggregate, CAST, Term, Typed, call, is_number};
 use crate::plan::{Aggregated, Projection, ReadPlan, Source};
 
 /// With so few, a part of a page does not keep its shard for long.
@@ -41,6 +42,21 @@ const INPUT_CELL: u8 = 3;
 const INPUT_WRITE_TIME: u8 = 4;
 const INPUT_TTL: u8 = 5;
 const INPUT_TOKEN: u8 = 6;
+
+/// The bits of an input below its cast.
+const INPUT_BITS: u32 = 4;
+
+/// The types to which an input can be cast. Their numbers in a request begin with 1, and 0 is no cast.
+const CASTS: [CqlType; 8] = [
+    CqlType::TinyInt,
+    CqlType::SmallInt,
+    CqlType::Int,
+    CqlType::BigInt,
+    CqlType::Varint,
+    CqlType::Float,
+    CqlType::Double,
+    CqlType::Decimal,
+];
 
 /// Aggregates whose states over token ranges can be merged into the state over all of them.
 #[derive(Debug)]
@@ -72,6 +88,14 @@ impl RangeAggregates {
             let (input, column) = match of {
                 Term::Constant(_) if *aggregate == Aggregate::Count => (INPUT_ROW, 0),
                 Term::Column(source) => encode_source(projection, *source)?,
+                Term::Call(cast) if std::ptr::eq(cast.function, &CAST) => {
+                    let [Term::Column(source)] = cast.arguments.as_slice() else {
+                        return None;
+                    };
+                    let (input, column) = encode_source(projection, *source)?;
+                    let to = CASTS.iter().position(|ty| *ty == cast.returns)?;
+                    (input | (u8::try_from(to + 1).ok()? << INPUT_BITS), column)
+                }
                 // A mask is one of these, so a role without UNMASK sends nothing that shows what it hides.
                 Term::Null
                 | Term::Constant(_)
@@ -103,7 +127,9 @@ impl RangeAggregates {
         for &[function, input, low, high] in items {
             let aggregate = *FUNCTIONS.get(usize::from(function))?;
             let column = u16::from_le_bytes([low, high]);
-            let (of, ty) = decode_input(&mut projection, table, input, column)?;
+            let (cast, input) = (input >> INPUT_BITS, input & ((1 << INPUT_BITS) - 1));
+            let (term, ty) = decode_input(&mut projection, table, input, column)?;
+            let Typed { term: of, ty } = decode_cast(Typed { term, ty }, cast)?;
             if !aggregate.can_merge(&ty) {
                 return None;
             }
@@ -212,6 +238,16 @@ fn encode_source(projection: &Projection, source: Source) -> Option<(u8, u16)> {
         Source::Token => (INPUT_TOKEN, 0),
         Source::Accumulator(_) | Source::Call(_) => return None,
     })
+}
+
+fn decode_cast(from: Typed<Source>, cast: u8) -> Option<Typed<Source>> {
+    let Some(index) = cast.checked_sub(1) else {
+        return Some(from);
+    };
+    let to = CASTS.into_iter().nth(usize::from(index))?;
+    // A number of variable length may take too long to convert on a shard.
+    let is_short = is_number(&from.ty) && !matches!(from.ty, CqlType::Varint | CqlType::Decimal);
+    is_short.then(|| call(&CAST, vec![from], to, Span::default()))
 }
 
 fn decode_input(
