@@ -1,16 +1,20 @@
 //! The parts of an `IN` or a scan are read in parallel, and give what reading them in turn would.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cql_mutation::{Partitions, ReadCommand};
 use cql_protocol::{ErrorCode, OutgoingParameters};
 use cql_schema::Table;
 use cql_types::Consistency::{self, All, One, Quorum};
 use cql_types::{PartitionKey, Token};
+use futures_util::FutureExt as _;
 use node_cluster::ClusterFeature;
 use node_env::injection::{Action, Parameters, Times};
-use node_env::{Rng as _, SeededRng};
+use node_env::{Deadline, Rng as _, SeededRng};
 use node_query::QueryLimits;
+use node_replica::ReadMode;
 use node_rpc::simulation::{SimLink, SimNetwork};
 use rstest::rstest;
 use tokio::time::{Instant, sleep};
@@ -22,6 +26,8 @@ const SINGLE: &str =
     "{'class': 'NetworkTopologyStrategy', 'replication_factor': 1} AND tablets = {'initial': 64}";
 const DOUBLE: &str =
     "{'class': 'NetworkTopologyStrategy', 'replication_factor': 2} AND tablets = {'initial': 16}";
+const TRIPLE: &str =
+    "{'class': 'NetworkTopologyStrategy', 'replication_factor': 3} AND tablets = {'initial': 64}";
 const STRONG: &str = "{'class': 'NetworkTopologyStrategy', 'replication_factor': 3} AND tablets = {'initial': 4} AND consistency = 'global'";
 
 const TABLE: &str = "CREATE TABLE s.t (p int, c int, v int, PRIMARY KEY (p, c))";
@@ -206,6 +212,83 @@ fn a_node_that_the_page_does_not_reach_may_hang_or_fail() {
     });
 }
 
+/// Polls a future only when all other tasks have had their time. Returns its output, and how often it has waited for them.
+async fn count_waits<F: Future>(future: F) -> (F::Output, u32) {
+    let (mut future, mut waits) = (pin!(future), 0);
+    loop {
+        if let Some(output) = future.as_mut().now_or_never() {
+            return (output, waits);
+        }
+        sleep(Duration::from_millis(20)).await;
+        waits += 1;
+    }
+}
+
+/// The keys change their shard about 30 times. A filter above ONE makes a replica read mutations.
+#[test]
+fn a_replica_reads_the_keys_of_its_shards_in_parallel() {
+    run(1, async {
+        let (_network, members) = start(1, TRIPLE).await;
+        for p in 0..60 {
+            insert(&members[0], All, p, 0).await;
+        }
+        let (node, table) = (&members[0].node, table_of(&members[0]));
+        let key = |p: i32| PartitionKey::from_components(&[&p.to_be_bytes()]).unwrap();
+        let keys = Vec::from_iter((0..60).map(key));
+        let now = node.shared.env.clock.expiry_seconds();
+        let mut command = ReadCommand::all_of(&table, Partitions::Keys(keys.clone()), now);
+        (command.page.bytes, command.page.visits) = (256 << 10, 2_048);
+        let local = node.shards[0].service.executor.coordinator().local_shards();
+        let deadline = Deadline::after(Duration::from_secs(10));
+
+        let reading = local.read_local(&table, &command, ReadMode::Paged, deadline);
+        let (rows, waits) = count_waits(Box::pin(reading)).await;
+        assert_eq!(rows.unwrap().row_count(), 60);
+        assert!(waits <= 6, "{waits} waits for rows");
+
+        let reading = local.read_mutations(&table, &command, ReadMode::Paged, deadline);
+        let (rows, waits) = count_waits(Box::pin(reading)).await;
+        let found = rows.unwrap().partitions.into_iter().map(|one| one.key);
+        assert_eq!(Vec::from_iter(found), keys);
+        assert!(waits <= 6, "{waits} waits for mutations");
+    });
+}
+
+/// Writes a partition of so many hundred rows.
+async fn insert_hundreds(member: &Member, p: i32, hundreds: i32) {
+    for first in (0..hundreds).map(|hundred| hundred * 100) {
+        let insert = |c: i32| format!("INSERT INTO s.t (p, c, v) VALUES ({p}, {c}, {})", p + c);
+        let writes = Vec::from_iter((first..first + 100).map(insert)).join("; ");
+        let batch = format!("BEGIN UNLOGGED BATCH {writes}; APPLY BATCH");
+        member.request(All, &batch).await.unwrap();
+    }
+}
+
+/// One partition exceeds its share of a response, and another a whole response.
+#[test]
+fn a_filtered_in_has_all_rows_of_long_partitions() {
+    run(1, async {
+        let (_network, members) = start(1, TRIPLE).await;
+        for p in 0..40 {
+            insert(&members[0], All, p, 0).await;
+        }
+        insert_hundreds(&members[0], 5, 25).await;
+        insert_hundreds(&members[0], 20, 8).await;
+        let select = format!(
+            "SELECT p, c FROM s.t WHERE p IN ({}) AND v >= 0 ALLOW FILTERING",
+            list(0..40)
+        );
+        let rows_of = |p: i32| match p {
+            5 => 2_500,
+            20 => 800,
+            _ => 1,
+        };
+        let expected = (0..40).flat_map(|p| (0..rows_of(p)).map(move |c| vec![p, c]));
+        let rows = all_pages(&members[0], Quorum, &select, 1_000).await;
+        assert_eq!(rows, Vec::from_iter(expected));
+    });
+}
+
 /// The first and the last key share a request.
 #[rstest]
 #[case::warning(150)]
@@ -265,6 +348,7 @@ async fn all_pages(member: &Member, level: Consistency, select: &str, size: i32)
 #[case::one_replica(1, SINGLE, One)]
 #[case::nearest_replica(2, DOUBLE, One)]
 #[case::two_replicas(3, DOUBLE, All)]
+#[case::all_nodes_are_replicas(5, TRIPLE, Quorum)]
 #[case::strongly_consistent(4, STRONG, Quorum)]
 fn pages_agree_with_a_model(
     #[case] seed: u64,

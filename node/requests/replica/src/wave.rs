@@ -21,7 +21,7 @@ use crate::error::{FetchError, ReadError};
 use crate::read_routing::{ReadPart, RoutedPart};
 
 /// The most requests of a wave.
-const REQUESTS_MAX: usize = 32;
+pub(crate) const REQUESTS_MAX: usize = 32;
 
 /// About the most rows and partitions that a wave looks at. That work is lost if the page ends in its first part.
 pub(crate) const VISITS_MAX: u64 = 1 << 19;
