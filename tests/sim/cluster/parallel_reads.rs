@@ -20,7 +20,7 @@ use rstest::rstest;
 use tokio::time::{Instant, sleep};
 
 use super::{Member, address, cluster_with};
-use crate::machine::run;
+use crate::machine::{Machine, run};
 
 const SINGLE: &str =
     "{'class': 'NetworkTopologyStrategy', 'replication_factor': 1} AND tablets = {'initial': 64}";
@@ -76,9 +76,14 @@ async fn insert(member: &Member, level: Consistency, p: i32, c: i32) {
 }
 
 /// Runs a statement on the first node over slow links. Returns its cells and its round trips.
-async fn round_trips(network: &SimNetwork, members: &[Member], select: &str) -> (Vec<i32>, u128) {
+async fn round_trips(
+    network: &SimNetwork,
+    members: &[Member],
+    level: Consistency,
+    select: &str,
+) -> (Vec<i32>, u128) {
     // It opens the connections.
-    members[0].request(One, select).await.unwrap();
+    members[0].request(level, select).await.unwrap();
     for (from, to) in [(1, 2), (2, 1), (1, 3), (3, 1)] {
         let link = SimLink {
             is_cut: false,
@@ -87,7 +92,7 @@ async fn round_trips(network: &SimNetwork, members: &[Member], select: &str) -> 
         network.set_link(address(from), address(to), link);
     }
     let began = Instant::now();
-    let cells = members[0].request(One, select).await.unwrap();
+    let cells = members[0].request(level, select).await.unwrap();
     let trips = began.elapsed().as_millis() / (2 * ONE_WAY.as_millis());
     (cells, trips)
 }
@@ -121,7 +126,7 @@ fn an_in_takes_one_round_trip_and_a_low_limit_reads_one_part() {
         members[0].request(One, &select).await.unwrap();
         let reads = storage_reads(&members).await - between;
         assert!(reads <= 5, "{reads} reads of five shards");
-        let found = round_trips(&network, &members, &select).await;
+        let found = round_trips(&network, &members, One, &select).await;
         assert_eq!(found, (Vec::from_iter(0..100), 1));
     });
 }
@@ -132,7 +137,7 @@ async fn round_trips_of_in(network: &SimNetwork, members: &[Member]) -> u128 {
         insert(&members[0], One, p, 0).await;
     }
     let select = format!("SELECT p FROM s.t WHERE p IN ({})", list(0..20));
-    let (found, trips) = round_trips(network, members, &select).await;
+    let (found, trips) = round_trips(network, members, One, &select).await;
     assert_eq!(found, Vec::from_iter(0..20));
     trips
 }
@@ -183,7 +188,7 @@ fn a_sparse_scan_takes_few_round_trips_and_a_dense_one_does_not_read_ahead() {
         assert_eq!(storage_reads(&members).await - before, 1);
 
         let select = "SELECT p FROM s.t WHERE v = 7 ALLOW FILTERING";
-        let (found, trips) = round_trips(&network, &members, select).await;
+        let (found, trips) = round_trips(&network, &members, One, select).await;
         assert_eq!(found, [7]);
         assert!(trips <= 6, "{trips} round trips for 64 tablets");
     });
@@ -262,6 +267,41 @@ async fn insert_hundreds(member: &Member, p: i32, hundreds: i32) {
         let batch = format!("BEGIN UNLOGGED BATCH {writes}; APPLY BATCH");
         member.request(All, &batch).await.unwrap();
     }
+}
+
+/// One range would take a round trip for every 2,048 of the 48,000 rows.
+#[test]
+fn a_sparse_scan_reads_the_shards_of_its_replicas_in_parallel() {
+    run(1, async {
+        let network = SimNetwork::new(SeededRng::new(1).fork("network"));
+        let mut members = Vec::new();
+        for (number, shards) in [(1, 16), (2, 1), (3, 1)] {
+            let mut machine = Machine::in_network(&network, number, 1);
+            let node = machine.boot(shards).await.unwrap();
+            members.push(Member {
+                number,
+                machine,
+                node,
+            });
+        }
+        let keyspace = format!("CREATE KEYSPACE s WITH replication = {TRIPLE}");
+        for definition in [keyspace.as_str(), TABLE] {
+            members[0].request(One, definition).await.unwrap();
+        }
+        sleep(Duration::from_secs(2)).await;
+        for p in 0..480 {
+            insert_hundreds(&members[0], p, 1).await;
+        }
+        let select = "SELECT p FROM s.t WHERE v = 300 ALLOW FILTERING";
+        let mut expected = Vec::from_iter((201..=300).map(|p| vec![p]));
+        let table = table_of(&members[0]);
+        expected.sort_by_key(|row| token(&table, row[0]));
+        assert_eq!(all_pages(&members[0], Quorum, select, 70).await, expected);
+
+        let (found, trips) = round_trips(&network, &members, Quorum, select).await;
+        assert_eq!(found, Vec::from_iter(201..=300));
+        assert!(trips < 22, "{trips} round trips");
+    });
 }
 
 /// One partition exceeds its share of a response, and another a whole response.

@@ -82,7 +82,7 @@ pub use partition_locks::{PartitionGuard, PartitionLocks};
 pub use read_memory::{
     CallPermit, LargeResponses, LargeSlot, PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit,
 };
-pub use read_routing::{ReadHosts, RoutedParts, Scope, route_read};
+pub use read_routing::{ReadHosts, RoutedParts, Scope, route_read, route_read_by_shards};
 pub use replica::{MIGRATION_POINTS, Replica, UpdateResult, ViewWriter, serve_shards};
 pub use request::{PointRead, Read, ReplicaRequest, ReplicaResponse, Write};
 pub use request_context::RequestContext;

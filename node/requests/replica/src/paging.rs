@@ -27,11 +27,18 @@ use crate::prefetch::Prefetch;
 use crate::read_memory::{PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit};
 use crate::read_routing::{
     ReadHosts, ReadTarget, RoutedAt, RoutedPart, RoutedParts, Scope, route_read,
+    route_read_by_shards,
 };
 use crate::wave::{Outcome, PartResponse, Wave, WaveLimits};
 
 /// Rows and partitions that storage looks at before the coordinator looks at the time. Their response is encoded in one poll.
 const VISITS_PER_RESPONSE: u64 = 2_048;
+
+/// A page of a scan splits a range by shards after so many visits. A smaller table costs fewer round trips as one range.
+const VISITS_BEFORE_SPLIT: u64 = 4 * VISITS_PER_RESPONSE;
+
+/// It must also have found less than one row in so many visits, or the page is likely to end before the next shard.
+const SPARSE_VISITS_PER_ROW: u64 = 4;
 
 /// Storage yields within a long part, but short parts of this shard would all be read in one poll.
 const PARTS_PER_POLL: u32 = 32;
@@ -314,6 +321,13 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand, ReadMode) -> Result<ReadResult, ReadEr
                     (Some(more), Some(left)) if !(may_end && self.deadline.is_half_over()) => {
                         command.resume = Some(more);
                         page_left = left;
+                        if let Some(mut rest) = self.split_sparse(&part.target, &command, &page) {
+                            rest.append(&mut parts);
+                            parts = rest;
+                            prefetch
+                                .get_or_insert_with(|| Box::new(Prefetch::new(&command, limit)));
+                            break;
+                        }
                     }
                     (more, _) => {
                         page.more = more;
@@ -328,6 +342,28 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand, ReadMode) -> Result<ReadResult, ReadEr
         }
         page.permit = Some(permit);
         Ok(page)
+    }
+
+    /// The rest of a range as one part for each shard of its replicas, if the page is likely to need several of them.
+    /// A replica cannot read ahead on its other shards, because its response ends after [`VISITS_PER_RESPONSE`].
+    fn split_sparse(
+        &self,
+        target: &ReadTarget,
+        command: &ReadCommand,
+        page: &ReadPage,
+    ) -> Option<VecDeque<RoutedPart>> {
+        let visits = page.stats.visits();
+        let is_sparse_scan = visits >= VISITS_BEFORE_SPLIT
+            && matches!(target, ReadTarget::Nodes(_))
+            && matches!(command.partitions, Partitions::Range { .. })
+            && page.row_count() < visits / SPARSE_VISITS_PER_ROW;
+        if !is_sparse_scan {
+            return None;
+        }
+        let RoutedParts(rest) =
+            route_read_by_shards(&self.local.state(), self.table, command, self.scope).ok()?;
+        // The first two are read alone.
+        (rest.len() > 2).then_some(rest)
     }
 
     async fn grow(&self, permit: &mut ReadPermit, page: &ReadPage) -> Result<(), ReadError> {

@@ -115,6 +115,15 @@ impl ReadPart {
     }
 }
 
+/// What neighbouring partitions must have in common to be one part.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SplitBy {
+    /// The shard of this node, or the nodes.
+    Target,
+    /// Also the shards of those nodes.
+    Shards,
+}
+
 /// The parts of a read in the order of the response, without those that earlier pages have returned; `None` if the table has
 /// no owner.
 pub(crate) fn split(
@@ -122,22 +131,38 @@ pub(crate) fn split(
     table: &Table,
     command: &ReadCommand,
     scope: Scope,
+    by: SplitBy,
 ) -> Option<Vec<ReadPart>> {
     let route = state.route(table.id)?;
+    let mut last_token: Option<Token> = None;
+    let mut stays_on_shards = |target: &ReadTarget, token: Token| {
+        if by == SplitBy::Target || matches!(target, ReadTarget::Shard(_)) {
+            return true;
+        }
+        last_token.replace(token).is_none_or(|last| {
+            let (before, now) = (
+                route.replica_sets(last).read,
+                route.replica_sets(token).read,
+            );
+            now.iter().all(|replica| before.contains(replica))
+        })
+    };
     match &command.partitions {
         Partitions::Keys(keys) => {
             let resume = command.resume.as_ref();
             let done = resume.and_then(|at| keys.iter().position(|key| *key == at.key));
             let mut parts: Vec<ReadPart> = Vec::new();
             for key in keys.iter().skip(done.unwrap_or(0)) {
-                let target = scope.target(&route, table.token(key))?;
+                let token = table.token(key);
+                let target = scope.target(&route, token)?;
+                let may_join = stays_on_shards(&target, token);
                 let resume = resume.filter(|at| at.key == *key).cloned();
                 match parts.last_mut() {
                     Some(ReadPart {
                         target: last,
                         partitions: Partitions::Keys(keys),
                         ..
-                    }) if last.is_same(&target) => keys.push(key.clone()),
+                    }) if may_join && last.is_same(&target) => keys.push(key.clone()),
                     _ => parts.push(ReadPart {
                         target,
                         partitions: Partitions::Keys(vec![key.clone()]),
@@ -168,13 +193,14 @@ pub(crate) fn split(
                     continue;
                 }
                 let target = scope.target(&route, tablet.last_token)?;
+                let may_join = stays_on_shards(&target, tablet.last_token) && !has_barriers;
                 match parts.last_mut() {
                     // Neighbours with one target are one range, unless each takes a read barrier.
                     Some(ReadPart {
                         target: last,
                         partitions: Partitions::Range { end, .. },
                         ..
-                    }) if last.is_same(&target) && !has_barriers => *end = high,
+                    }) if may_join && last.is_same(&target) => *end = high,
                     _ => parts.push(ReadPart {
                         target,
                         partitions: Partitions::Range {
@@ -235,7 +261,30 @@ pub fn route_read(
     command: &ReadCommand,
     scope: Scope,
 ) -> Result<RoutedParts, ReadError> {
-    let parts = split(state, table, command, scope).ok_or_else(|| not_routed(state, table))?;
+    route_parts(state, table, command, scope, SplitBy::Target)
+}
+
+/// As [`route_read`], but a part also ends where one of its replicas has the next partition on another shard.
+///
+/// # Errors
+/// The table was dropped.
+pub fn route_read_by_shards(
+    state: &ShardView,
+    table: &Table,
+    command: &ReadCommand,
+    scope: Scope,
+) -> Result<RoutedParts, ReadError> {
+    route_parts(state, table, command, scope, SplitBy::Shards)
+}
+
+fn route_parts(
+    state: &ShardView,
+    table: &Table,
+    command: &ReadCommand,
+    scope: Scope,
+    by: SplitBy,
+) -> Result<RoutedParts, ReadError> {
+    let parts = split(state, table, command, scope, by).ok_or_else(|| not_routed(state, table))?;
     let routed_at = RoutedAt {
         moves: state.tablets.moves(),
         version: state.topology.version,

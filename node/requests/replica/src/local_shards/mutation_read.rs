@@ -12,7 +12,7 @@ use node_storage::StorageError;
 use super::LocalShards;
 use crate::error::{FetchError, ReadError};
 use crate::read_memory::{PART_BYTES_MAX, ReadMode};
-use crate::read_routing::{ReadPart, ReadTarget, Scope, not_routed, split};
+use crate::read_routing::{ReadPart, ReadTarget, Scope, SplitBy, not_routed, split};
 use crate::request::{Read, ReplicaRequest};
 use crate::wave::REQUESTS_MAX;
 
@@ -75,7 +75,7 @@ impl LocalShards {
         deadline: Deadline,
     ) -> Result<ReplicaRows, FetchError> {
         let state = self.state();
-        let parts = split(&state, table, command, Scope::Node);
+        let parts = split(&state, table, command, Scope::Node, SplitBy::Target);
         let moves = state.tablets.moves();
         drop(state);
         let parts = parts.ok_or(FetchError::NoTable(table.id))?;
