@@ -259,6 +259,22 @@ fn a_replica_reads_the_keys_of_its_shards_in_parallel() {
     });
 }
 
+#[rstest]
+#[case::eventually_consistent(TRIPLE)]
+#[case::strongly_consistent(STRONG)]
+fn explain_counts_the_shards_of_replicas(#[case] replication: &'static str) {
+    run(1, async move {
+        let (_network, members) = start(1, replication).await;
+        let mut client = members[0].node.connect(0).await.unwrap();
+        let explain = format!("EXPLAIN SELECT p FROM s.t WHERE p IN ({})", list(0..29));
+        let parameters = OutgoingParameters::new(Quorum);
+        let response = client.query_with(&explain, &parameters).await.unwrap();
+        let cells = response.cells().into_iter().flatten().flatten();
+        let text = String::from_utf8(Vec::from_iter(cells.flatten())).unwrap();
+        assert!(text.contains("parallel: several partitions"), "{text}");
+    });
+}
+
 /// Writes a partition of so many hundred rows.
 async fn insert_hundreds(member: &Member, p: i32, hundreds: i32) {
     for first in (0..hundreds).map(|hundred| hundred * 100) {

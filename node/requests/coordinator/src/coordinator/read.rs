@@ -11,7 +11,7 @@ use node_cluster::ClusterFeature;
 use node_env::Deadline;
 use node_replica::{
     Fallback, LogPosition, PointError, PointRead, Read, ReadDeadline, ReadError, ReadPage,
-    ReplicaRequest, RequestContext, ShardResult, ShardView, check_tombstones, route_read,
+    ReplicaRequest, RequestContext, ShardResult, ShardView, check_tombstones, route_read_by_shards,
 };
 use system_tables::system::batchlog_v2;
 
@@ -40,7 +40,7 @@ impl Coordinator {
         plan_read(self.planner(state), table, command, level)
     }
 
-    /// Whether this shard may ask for several parts of a page at once. How many it asks for depends on the rows that it finds.
+    /// Whether this shard or a replica may read several parts of a page at once. How many depends on the rows that it finds.
     #[must_use]
     pub fn may_read_in_waves(
         &self,
@@ -52,7 +52,7 @@ impl Coordinator {
         let Ok(ReadPath::Paged(replicas)) = self.plan_read(state, table, command, level) else {
             return false;
         };
-        let parts = route_read(state, table, command, replicas.scope());
+        let parts = route_read_by_shards(state, table, command, replicas.scope());
         let parts = parts.map_or(0, |parts| parts.part_count());
         match command.partitions {
             Partitions::Keys(_) => parts > 1 && state.feature_enabled(ClusterFeature::FINALIZED),
