@@ -30,16 +30,16 @@ impl LocalShards {
     ) -> Result<ReplicaRows, ReadError> {
         let (memory, row_limit) = (&self.memory, command.page.row_bytes);
         let mut permit = memory.acquire(command.page.bytes, deadline).await?;
-        let mut command = command.clone();
-        command.page.row_bytes = row_limit.min(PART_BYTES_MAX);
+        let mut page = command.page;
+        page.row_bytes = row_limit.min(PART_BYTES_MAX);
         let mut rows = self
-            .read_mutations_retrying(table, &command, deadline)
+            .read_mutations_retrying(table, command, page, deadline)
             .await;
         if matches!(rows, Err(ReadError::RowOutgrowsPage)) && row_limit > PART_BYTES_MAX {
             memory.acquire_large(&mut permit, 0, deadline).await?;
-            command.page.row_bytes = row_limit.min(memory.row_bytes(&permit));
+            page.row_bytes = row_limit.min(memory.row_bytes(&permit));
             rows = self
-                .read_mutations_retrying(table, &command, deadline)
+                .read_mutations_retrying(table, command, page, deadline)
                 .await;
         }
         let rows = rows?;
@@ -47,15 +47,18 @@ impl LocalShards {
         Ok(rows)
     }
 
-    /// The same from its shards, wherever tablets move meanwhile.
+    /// The same from its shards, wherever tablets move meanwhile. `page` replaces the limits of the command.
     async fn read_mutations_retrying(
         &self,
         table: &Arc<Table>,
         command: &ReadCommand,
+        page: PageLimit,
         deadline: Deadline,
     ) -> Result<ReplicaRows, ReadError> {
         loop {
-            let rows = self.read_mutations_once(table, command, deadline).await;
+            let rows = self
+                .read_mutations_once(table, command, page, deadline)
+                .await;
             if let Err(FetchError::Moved) = rows {
                 // What was on one shard is on another one now.
                 continue;
@@ -72,6 +75,7 @@ impl LocalShards {
         &self,
         table: &Arc<Table>,
         command: &ReadCommand,
+        page: PageLimit,
         deadline: Deadline,
     ) -> Result<ReplicaRows, FetchError> {
         let state = self.state();
@@ -88,6 +92,7 @@ impl LocalShards {
             command: ReadCommand {
                 partitions: Partitions::Keys(Vec::new()),
                 resume: None,
+                page,
                 ..command.clone()
             },
             moves,
@@ -103,13 +108,13 @@ impl LocalShards {
                 && is_due
                 && let Some(next @ [_, _, ..]) = parts.get(index..count.min(index + REQUESTS_MAX))
             {
-                let room = command.page.bytes.saturating_sub(bytes);
+                let room = page.bytes.saturating_sub(bytes);
                 ahead = Box::pin(reader.read_in_parallel(next, room)).await;
                 may_read_ahead = ahead.len() == next.len();
             }
             let rows = match ahead.pop_front() {
                 Some(rows) => rows,
-                None => reader.read(part, command.page).await?,
+                None => reader.read(part, page).await?,
             };
             bytes += rows.byte_count();
             all.partitions.extend(rows.partitions);
@@ -118,7 +123,7 @@ impl LocalShards {
                 break;
             }
             // What lies behind the last partition is not needed in this response.
-            if bytes >= command.page.bytes
+            if bytes >= page.bytes
                 && index + 1 < count
                 && let Some(last) = all.partitions.last()
             {
