@@ -19,7 +19,7 @@ use node_rpc::simulation::{SimLink, SimNetwork};
 use rstest::rstest;
 use tokio::time::{Instant, sleep};
 
-use super::{Member, address, cluster_with};
+use super::{HEAL_TIMEOUT, Member, address, cluster_with};
 use crate::machine::{Machine, run};
 
 const SINGLE: &str =
@@ -321,10 +321,12 @@ fn a_sparse_scan_reads_the_shards_of_its_replicas_in_parallel() {
 }
 
 /// One partition exceeds its share of a response, and another a whole response.
-#[test]
-fn a_filtered_in_has_all_rows_of_long_partitions() {
-    run(1, async {
-        let (_network, members) = start(1, TRIPLE).await;
+#[rstest]
+#[case::one_set_of_replicas(TRIPLE)]
+#[case::several_sets_of_replicas(DOUBLE)]
+fn a_filtered_in_has_all_rows_of_long_partitions(#[case] replication: &'static str) {
+    run(1, async move {
+        let (_network, members) = start(1, replication).await;
         for p in 0..40 {
             insert(&members[0], All, p, 0).await;
         }
@@ -342,6 +344,63 @@ fn a_filtered_in_has_all_rows_of_long_partitions() {
         let expected = (0..40).flat_map(|p| (0..rows_of(p)).map(move |c| vec![p, c]));
         let rows = all_pages(&members[0], Quorum, &select, 1_000).await;
         assert_eq!(rows, Vec::from_iter(expected));
+    });
+}
+
+/// Digests cannot confirm these reads, so the coordinator compares the mutations of each set of replicas.
+#[rstest]
+#[case::filtered("p", "AND v >= 10 ALLOW FILTERING", 10)]
+#[case::distinct("DISTINCT p", "", 0)]
+fn an_in_compares_its_sets_of_replicas_in_parallel(
+    #[case] selection: &'static str,
+    #[case] rest: &'static str,
+    #[case] first: i32,
+) {
+    run(1, async move {
+        let (network, members) = start(1, DOUBLE).await;
+        for p in 0..40 {
+            insert(&members[0], All, p, 0).await;
+        }
+        let keys = list(0..40);
+        let select = format!("SELECT {selection} FROM s.t WHERE p IN ({keys}) {rest}");
+        let (found, trips) = round_trips(&network, &members, Quorum, &select).await;
+        assert_eq!(found, Vec::from_iter(first..40));
+        assert!(trips <= 2, "{trips} round trips");
+    });
+}
+
+#[test]
+fn a_filtered_in_repairs_only_what_its_page_reaches() {
+    run(1, async {
+        let (_network, members) = start(1, DOUBLE).await;
+        // The page ends in the first partition, but its wave asks for the next ones too.
+        for c in 1..=20 {
+            insert(&members[0], All, 0, c).await;
+        }
+        for p in 1..40 {
+            insert(&members[0], All, p, 0).await;
+        }
+        members[0].set_hints(|hints| hints.window = Duration::ZERO);
+        members[2].inject("rpc_receive_write", Action::Fail);
+        for p in (1..40).step_by(2) {
+            let update = format!("UPDATE s.t SET v = -1 WHERE p = {p} AND c = 0");
+            members[0].request(One, &update).await.unwrap();
+        }
+        sleep(HEAL_TIMEOUT).await;
+        members[2].end_injections();
+        let keys = list(0..40);
+        let select = |limit: i32| {
+            format!("SELECT p FROM s.t WHERE p IN ({keys}) AND v > 0 LIMIT {limit} ALLOW FILTERING")
+        };
+        let first = members[0].request(Quorum, &select(19)).await;
+        assert_eq!(first.unwrap(), [0; 19]);
+        assert_eq!(members[0].counters().read_repairs.get(), 0);
+
+        let expected = Vec::from_iter([0; 20].into_iter().chain((2..40).step_by(2)));
+        let all = select(100);
+        assert_ne!(members[2].request(One, &all).await.unwrap(), expected);
+        assert_eq!(members[0].request(Quorum, &all).await.unwrap(), expected);
+        assert_eq!(members[2].request(One, &all).await.unwrap(), expected);
     });
 }
 

@@ -78,11 +78,20 @@ impl ReplicatedReader {
         };
         read.waited = Duration::ZERO;
         let late = |_| ReadError::Timeout(ReadCause::RepairTimedOut);
+        // A wave has reserved memory for each request. After a mismatch, its comparison would only find that it must repair.
+        let is_comparison_of_wave = || {
+            mode == ReadMode::Wave
+                && !digests_suffice
+                && condition.is_none()
+                && matches!(command.partitions, Partitions::Keys(_))
+        };
         // Mismatches are rare, and their futures large: other reads need not carry them.
         let rows = match (matched.transpose(), condition) {
             (Some(rows), _) => rows,
             // A comparison holds all that it scans, and repairs a row whole only within the limits of a page.
-            (None, _) if command.page.is_tentative() => Err(ReadError::RowOutgrowsPage),
+            (None, _) if command.page.is_tentative() && !is_comparison_of_wave() => {
+                Err(ReadError::RowOutgrowsPage)
+            }
             (None, Some(condition)) => {
                 Box::pin(deadline.run(self.read_candidates(read, command, condition)))
                     .await

@@ -58,7 +58,8 @@ enum Round {
 }
 
 impl ReplicatedReader {
-    /// The rows that the replicas have together.
+    /// The rows that the replicas have together. A [tentative](cql_mutation::PageLimit::is_tentative) read asks them once,
+    /// so that it reads no partition at two times, and fails if one of them needs a repair.
     pub(super) async fn read_and_repair(
         &self,
         mut read: ReplicatedRead<'_>,
@@ -87,7 +88,9 @@ impl ReplicatedReader {
             };
             stats.add(result.stats);
             match command.page.remaining_after(&result) {
-                Some(left) if result.row_count() == 0 && result.more.is_some() => {
+                Some(left)
+                    if result.row_count() == 0 && result.more.is_some() && !left.is_tentative() =>
+                {
                     command.page = left;
                     command.resume = result.more;
                     factor = factor.saturating_mul(WIDENING_FACTOR);
@@ -145,11 +148,15 @@ impl ReplicatedReader {
             repairs.extend(hosts.iter().copied().zip(missing));
             repairs.retain(|(_, missing)| !missing.is_empty());
         }
-        // A read without a permit, or with a share of one, narrows rows of a few kilobytes. With all of it they are repaired whole.
-        if mode != ReadMode::Paged
-            && (next.is_some() || !repairs.is_empty())
-            && responses.iter().any(ReplicaRows::is_narrowed)
-        {
+        let is_narrowed = || responses.iter().any(ReplicaRows::is_narrowed);
+        let needs_whole_page = if command.page.is_tentative() {
+            // Its limits may have cut a partition, of whose write a repair would then bring only a part.
+            !repairs.is_empty() || is_narrowed()
+        } else {
+            // A read without a permit, or with a share of one, narrows rows of a few kilobytes. With all of it they are repaired whole.
+            mode != ReadMode::Paged && (next.is_some() || !repairs.is_empty()) && is_narrowed()
+        };
+        if needs_whole_page {
             return Err(ReadError::RowOutgrowsPage);
         }
         drop((responses, merged));
