@@ -52,6 +52,29 @@ def test_searches_find_current_vectors_after_kill_9(start, connect):
             urlopen(recall + "far")
 
 
+def test_the_rows_that_a_build_reads_count_as_serial_time(start, connect):
+    with start() as cluster:
+        node = cluster.nodes[0]
+
+        def serial_microseconds():
+            with urlopen(f"http://{node.address}:{node.prometheus_port}/metrics") as response:
+                lines = response.read().decode().splitlines()
+            name = "messina_vector_serial_microseconds_total"
+            return sum(float(line.split()[-1]) for line in lines if line.startswith(name))
+
+        with connect(f"{node.address}:{node.port}") as session:
+            session.execute("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}")
+            session.execute("CREATE TABLE k.t (p int PRIMARY KEY, v vector<float, 2>)")
+            session.execute("CREATE INDEX near ON k.t (v) USING 'sai'")
+            # No row has a vector, so no job changes the lists.
+            insert = session.prepare("INSERT INTO k.t (p) VALUES (?)")
+            execute_concurrent_with_args(session, insert, [(p,) for p in range(1_200)])
+        node.nodetool("flush")
+        before = serial_microseconds()
+        node.nodetool("rebuild_index", "k", "t", "near")
+        assert serial_microseconds() > before
+
+
 def test_a_vector_index_is_refused_while_a_node_lacks_the_feature(start, connect):
     with start(error_injections_at_startup="[{name: suppress_features, value: vector_search}]") as cluster:
         node = cluster.nodes[0]

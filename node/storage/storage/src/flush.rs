@@ -34,7 +34,7 @@ pub(crate) mod gc_notes;
 mod hidden;
 mod index_host;
 mod large_row;
-mod list_time;
+pub(crate) mod list_time;
 mod lookahead;
 pub(crate) mod lost_metadata;
 pub(crate) mod memtable;

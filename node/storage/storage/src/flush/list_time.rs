@@ -1,4 +1,5 @@
-//! Measures the last step of a job that changes the lists of a vector index. One job at a time takes that step for a table.
+//! Measures the steps that one job at a time takes for a table with a vector index: the last step of a job that changes the
+//! lists, and each step of a build or sweep of that index.
 
 use std::time::Duration;
 
@@ -7,23 +8,25 @@ use node_env::CpuWatch;
 use super::FlushContext;
 
 /// The time of one such step.
-pub(super) struct ListTime {
+pub(crate) struct ListTime {
     watch: CpuWatch,
     /// The worker's time for tasks that offload threads could have taken, when the step began.
     left_before: Duration,
 }
 
 impl ListTime {
-    pub(super) fn start(context: &FlushContext) -> Self {
+    pub(crate) fn start(context: &FlushContext) -> Self {
         Self {
             watch: context.background.cpu_watch(),
             left_before: context.offloaded.left_to_worker(),
         }
     }
 
-    /// Adds it to the metrics. `install` has run since the install began, whose waits for the disk count as serial.
-    pub(super) fn count(self, install: &CpuWatch, context: &FlushContext) {
-        let waited = install.wall_time().saturating_sub(install.cpu_time());
+    /// Adds it to the metrics. `install` has run since the step's install began, whose waits for the disk count as serial.
+    pub(crate) fn count(self, install: Option<&CpuWatch>, context: &FlushContext) {
+        let waited = install.map_or(Duration::ZERO, |install| {
+            install.wall_time().saturating_sub(install.cpu_time())
+        });
         let left = context.offloaded.left_to_worker();
         let left = left.saturating_sub(self.left_before);
         let serial = self.watch.cpu_time().saturating_sub(left) + waited;

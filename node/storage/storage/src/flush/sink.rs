@@ -574,8 +574,8 @@ impl Sink {
         self.install(context)?;
         self.observer.submit();
         postings.installed(context);
-        if let Some((time, install)) = list_time.zip(install) {
-            time.count(&install, context);
+        if let Some(time) = list_time {
+            time.count(install.as_ref(), context);
         }
         std::mem::take(&mut self.stats).count(&context.counters);
         Ok(())

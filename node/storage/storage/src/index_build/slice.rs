@@ -14,6 +14,7 @@ use node_env::injected_bug;
 use super::parallel::ParallelTask;
 use super::parts::{Parts, Source, add_postings};
 use crate::error::StorageError;
+use crate::flush::list_time::ListTime;
 use crate::flush::offload::OffloadThreads;
 use crate::flush::sink::Sink;
 use crate::flush::{FlushContext, Step, WorkBudget};
@@ -102,12 +103,30 @@ impl Slice {
                 self.sink.postings.mark(id)?.clone(),
             ))
         });
-        let Some((id, locked, (table, index), mut mark)) = task else {
+        let Some((id, locked, (table, index), mark)) = task else {
             let before = context.offloaded.so_far();
             self.sink.finish(context)?;
             self.offloaded += context.offloaded.so_far().saturating_sub(before);
             return Ok(Step::Finished);
         };
+        // The slice has locked the whole table, so no other job changes the lists while it reads.
+        let list_time = index.vector().is_some().then(|| ListTime::start(context));
+        let step = self.read(id, locked, (table, index), mark, context)?;
+        if let Some(time) = list_time {
+            time.count(None, context);
+        }
+        Ok(step)
+    }
+
+    /// Takes one step of the first task.
+    fn read(
+        &mut self,
+        id: IndexId,
+        locked: SpaceRange,
+        (table, index): (&Arc<Table>, &Index),
+        mut mark: Mark,
+        context: &FlushContext,
+    ) -> Result<Step, StorageError> {
         if let Some(task) = &self.parallel {
             mark.build_from = Some(task.from.clone());
         }

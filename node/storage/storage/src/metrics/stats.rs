@@ -97,7 +97,7 @@ counters! {
         index_build_parallel_rows: Counter = "messina_index_build_parallel_rows_total",
         /// Stored vectors left out of an index because they cannot be ranked: NaN, infinite, or zero under cosine.
         vectors_skipped: Counter = "messina_vector_skipped_total",
-        /// Time in which jobs changed and installed the lists of a vector index, which one job at a time does for a table.
+        /// Time in which jobs changed and installed the lists of a vector index, or read rows to build it. One job at a time does so for a table.
         list_lock_micros: Counter = "messina_vector_lock_microseconds_total",
         /// The part of the time under the lock of vector lists that more cores cannot shorten: CPU time that offload threads cannot take, and the waits of installs.
         list_serial_micros: Counter = "messina_vector_serial_microseconds_total",
