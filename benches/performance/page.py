@@ -109,6 +109,8 @@ def render(figures: Figures, identity: Identity) -> str:
         engine_cpu=_beside_lsm(_engine_cpu(figures)),
         engine_files=_engine_files(figures),
         indexed_writes=_indexed_writes(figures),
+        vector_build_cpu=f"{figures.cell('engines', 'CPU µs/row', 'vector index build'):g}",
+        vector_build_serial=f"{figures.cell('engines', 'serial share', 'vector index build'):g}",
         model=_model(figures),
         sustained_gib=f"{plan.SUSTAINED_MIB / 1024:g}",
         sustained_memory=plan.SUSTAINED_MEMORY,

@@ -67,6 +67,9 @@ PROGRAMS = {
 | global index   | 80.0         | 1.0 %        | 0.010                      |
 | view           | 90.0         | 1.0 %        | 0.020                      |
 | vector index   | 100.0        | 30.5 %       | 0.300                      |
+| job                | CPU µs/row | serial share | under the lock |
+| ------------------ | ---------- | ------------ | -------------- |
+| vector index build | 60.0       | 40.5 %       | 70.0 %         |
 | workload             | engine  | CPU µs/request | relative to the last |
 | -------------------- | ------- | -------------- | -------------------- |
 | sustained overwrites | sstable | 10.00          | 0.25                 |

@@ -1,11 +1,15 @@
-//! The serial share of sustained writes to tables with an index or a view, when no Bloom filter is in memory.
+//! The serial share of sustained writes to tables with an index or a view, when no Bloom filter is in memory, and that of
+//! building a vector index on existing rows.
 //!
-//! Goal: 2 %. With a vector index it must be at most 10 %.
+//! Goal for writes: 2 %. With a vector index it must be at most 10 %.
+
+use std::time::Duration;
 
 use messina_benches::BenchResult;
 use messina_benches::pipeline::{Next, Pipeline, execute};
 use messina_benches::rows::{Rng, WINDOW};
 use messina_benches::stats::Table;
+use messina_benches::stopwatch::{Stopwatch, sleep};
 use messina_benches::threads::{is_serial, thread_times};
 
 use crate::serial::{SHARDS, flush_reads};
@@ -18,11 +22,20 @@ const ROWS_PER_OWNER: u64 = 10;
 const DIMENSION: usize = 384;
 const CLUSTERS: u64 = 500;
 
+const POLL_PERIOD: Duration = Duration::from_millis(500);
+const BUILD_TIMEOUT: Duration = Duration::from_secs(3_000);
+
 struct Case {
     name: &'static str,
     definition: &'static str,
     has_vectors: bool,
 }
+
+const VECTOR_INDEX: Case = Case {
+    name: "vector index",
+    definition: "CREATE INDEX ON bench.rows (value) USING 'sai'",
+    has_vectors: true,
+};
 
 const CASES: [Case; 4] = [
     Case {
@@ -41,11 +54,7 @@ const CASES: [Case; 4] = [
                      WHERE owner IS NOT NULL AND key IS NOT NULL PRIMARY KEY (owner, key)",
         has_vectors: false,
     },
-    Case {
-        name: "vector index",
-        definition: "CREATE INDEX ON bench.rows (value) USING 'sai'",
-        has_vectors: true,
-    },
+    VECTOR_INDEX,
 ];
 
 pub(crate) fn run(setup: &Setup) -> BenchResult {
@@ -60,11 +69,14 @@ pub(crate) fn run(setup: &Setup) -> BenchResult {
         table.row(measure(setup, case)?);
     }
     table.print();
+    let mut builds = Table::new(&["job", "CPU µs/row", "serial share", "under the lock"]);
+    builds.row(measure_vector_build(setup)?);
+    builds.print();
     Ok(())
 }
 
-/// Inserts rows, and then overwrites half as many. Only the default engine flushes on several threads.
-fn measure(setup: &Setup, case: &Case) -> BenchResult<[String; 5]> {
+/// A node with an empty table, and how many keys that is to get. Only the default engine flushes on several threads.
+fn start(setup: &Setup, case: &Case) -> BenchResult<(Server, u64)> {
     let (value, keys, memory) = if case.has_vectors {
         let vector = format!("vector<float, {DIMENSION}>");
         (vector, setup.rows / 10, "1GB")
@@ -81,23 +93,44 @@ fn measure(setup: &Setup, case: &Case) -> BenchResult<[String; 5]> {
     server.connection.query(&format!(
         "CREATE TABLE bench.rows (key bigint PRIMARY KEY, owner bigint, value {value})"
     ))?;
+    Ok((server, keys))
+}
+
+/// Inserts rows, and then overwrites half as many.
+fn measure(setup: &Setup, case: &Case) -> BenchResult<[String; 5]> {
+    let (mut server, keys) = start(setup, case)?;
     server.connection.query(case.definition)?;
     // The writes must not meet the build.
     server.settle()?;
-    let before = seconds(&server)?;
+    let is_serial_thread = |name: &str| is_serial(name, SHARDS);
+    let before = seconds(&server, is_serial_thread)?;
     let writes = keys + keys / 2;
     write(&mut server.connection, case, keys, writes)?;
     server.settle()?;
-    let after = seconds(&server)?;
-    let total = after.cpu - before.cpu;
-    let share = |seconds: f64| format!("{:.1} %", seconds / total * 100.0);
-    Ok([
-        case.name.to_owned(),
-        format!("{:.1}", total * 1e6 / writes as f64),
-        share(after.serial - before.serial),
-        share(after.locked - before.locked),
-        format!("{:.3}", flush_reads(&server)?),
-    ])
+    let [cpu, serial, locked] = seconds(&server, is_serial_thread)?.cells(&before, writes);
+    let reads = format!("{:.3}", flush_reads(&server)?);
+    Ok([case.name.to_owned(), cpu, serial, locked, reads])
+}
+
+/// Inserts and flushes rows, and then creates the index. The compactions of its entries count too.
+fn measure_vector_build(setup: &Setup) -> BenchResult<[String; 4]> {
+    let (mut server, keys) = start(setup, &VECTOR_INDEX)?;
+    write(&mut server.connection, &VECTOR_INDEX, keys, keys)?;
+    server.settle()?;
+    // The node's own flush worker may take slices, whose serial time the metric already has.
+    let is_serial_thread = |name: &str| is_serial(name, SHARDS) && !name.starts_with("flush-");
+    let before = seconds(&server, is_serial_thread)?;
+    server.connection.query(VECTOR_INDEX.definition)?;
+    let (watch, built) = (Stopwatch::start(), "SELECT * FROM system.\"IndexInfo\"");
+    while server.connection.page(built, 1, None)?.count == 0 {
+        if watch.elapsed() > BUILD_TIMEOUT {
+            return Err("the build of the vector index does not end".into());
+        }
+        sleep(POLL_PERIOD);
+    }
+    server.settle()?;
+    let [cpu, serial, locked] = seconds(&server, is_serial_thread)?.cells(&before, keys);
+    Ok(["vector index build".to_owned(), cpu, serial, locked])
 }
 
 /// What a node has spent so far.
@@ -110,7 +143,20 @@ struct Seconds {
     locked: f64,
 }
 
-fn seconds(server: &Server) -> BenchResult<Seconds> {
+impl Seconds {
+    /// The CPU µs for each of `count` rows since `before`, the serial share, and the share under the lock.
+    fn cells(&self, before: &Self, count: u64) -> [String; 3] {
+        let total = self.cpu - before.cpu;
+        let share = |seconds: f64| format!("{:.1} %", seconds / total * 100.0);
+        [
+            format!("{:.1}", total * 1e6 / count as f64),
+            share(self.serial - before.serial),
+            share(self.locked - before.locked),
+        ]
+    }
+}
+
+fn seconds(server: &Server, is_serial_thread: impl Fn(&str) -> bool) -> BenchResult<Seconds> {
     let node = &server.node;
     let mut spent = Seconds {
         cpu: 0.0,
@@ -119,7 +165,7 @@ fn seconds(server: &Server) -> BenchResult<Seconds> {
     };
     for (name, seconds) in thread_times(node.usage())? {
         spent.cpu += seconds;
-        if is_serial(&name, SHARDS) {
+        if is_serial_thread(&name) {
             spent.serial += seconds;
         }
     }
