@@ -15,6 +15,7 @@ mod consistency_levels;
 mod counters;
 mod diagnostics;
 mod elastic;
+mod elements;
 mod explicit_table_ids;
 mod founding;
 mod full_disk;

@@ -16,7 +16,7 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use cql_types::{CqlType, Seconds, WriteTime, canonical, compare, length_u32};
+use cql_types::{CqlType, Seconds, WriteTime, canonical, compare, is_lossless, length_u32};
 
 use crate::row::{CellRef, ComplexRef};
 
@@ -82,6 +82,17 @@ pub fn element_cells<'v>(
     Some((path, value.map(Cow::Borrowed)))
         .into_iter()
         .chain(name)
+}
+
+/// Whether the elements of a collection lie apart, each at the bytes of its key.
+#[must_use]
+pub fn is_named_by_key(ty: &CqlType) -> bool {
+    ty.is_multi_cell()
+        && match ty {
+            CqlType::Map { key, .. } => is_lossless(key),
+            CqlType::Set { element, .. } => is_lossless(element),
+            _ => false,
+        }
 }
 
 /// Whether the cell of a map at `path` only keeps how a key of this type was written.

@@ -68,6 +68,7 @@ pub use clustering::{ClusteringKey, PARTITION_END, PARTITION_START, Slice, Slice
 pub use codec::DecodeError;
 pub use collection::{
     LIST_MIDDLE, assemble_cell_metadata, assemble_collection, element_cells, field_path,
+    is_named_by_key,
 };
 pub use conditional::{
     Calculation, ColumnCondition, Condition, ConditionError, ConditionalResult, ConditionalUpdate,

@@ -1,6 +1,7 @@
 //! Statement plans, as plain values: made by `compile`, read by `bind` and by EXPLAIN.
 
 mod condition;
+mod elements;
 mod key_values;
 mod prepared;
 mod projection;
@@ -17,6 +18,7 @@ pub use transaction::TransactionPlan;
 pub use write::{BatchPlan, WritePlan};
 
 pub(crate) use condition::{ConditionTerm, ConditionTest, Conditions};
+pub(crate) use elements::{ElementSelector, NamedElements};
 pub(crate) use key_values::{TupleSet, TupleTerm, ValueSet};
 pub(crate) use projection::{Aggregated, Grouping, Item, PLAIN_CLUSTERING_MAX, PlainItem, Source};
 pub(crate) use restrictions::{

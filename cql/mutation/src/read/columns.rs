@@ -6,13 +6,62 @@ use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_varint}
 
 /// A set of column numbers; up to 64 columns take no allocation, and asking costs a shift.
 ///
-/// The set may select single elements of a column; the other elements of that column are then not read.
+/// The set may select single elements of a column, or ranges of them; the other elements of that column are then not read.
 #[derive(Debug, Default)]
 pub struct ColumnSet {
     first: u64,
     rest: Vec<u64>,
-    /// Column and path of single elements, ascending; their columns are in the set.
-    elements: Vec<(ColumnNumber, Box<[u8]>)>,
+    /// They ascend and do not overlap, and their columns are in the set.
+    elements: Vec<PathRange>,
+}
+
+/// The elements of a column from one path to another, with both.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct PathRange {
+    column: ColumnNumber,
+    first: Box<[u8]>,
+    end: RangeEnd,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum RangeEnd {
+    /// The range is a single element.
+    First,
+    /// It is above the first path.
+    Path(Box<[u8]>),
+    Open,
+}
+
+impl PathRange {
+    fn new(column: ColumnNumber, first: &[u8], last: Option<&[u8]>) -> Self {
+        Self {
+            column,
+            first: first.into(),
+            end: match last {
+                Some(last) if last == first => RangeEnd::First,
+                Some(last) => RangeEnd::Path(last.into()),
+                None => RangeEnd::Open,
+            },
+        }
+    }
+
+    fn last(&self) -> Option<&[u8]> {
+        match &self.end {
+            RangeEnd::First => Some(&*self.first),
+            RangeEnd::Path(last) => Some(&**last),
+            RangeEnd::Open => None,
+        }
+    }
+
+    fn ends_before(&self, column: ColumnNumber, path: &[u8]) -> bool {
+        self.column < column || self.column == column && self.last().is_some_and(|last| last < path)
+    }
+
+    /// A path of `None` stands for the end of the column.
+    fn starts_by(&self, column: ColumnNumber, path: Option<&[u8]>) -> bool {
+        self.column < column
+            || self.column == column && path.is_none_or(|path| *self.first <= *path)
+    }
 }
 
 impl ColumnSet {
@@ -67,29 +116,78 @@ impl ColumnSet {
 
     /// Adds one element of a complex column, by its path; nothing changes if the column is in the set as a whole.
     pub fn insert_element(&mut self, number: ColumnNumber, path: &[u8]) {
-        if !self.contains(number) || self.elements(number).next().is_some() {
-            self.add(number);
-            let element = (number, path.into());
-            if let Err(at) = self.elements.binary_search(&element) {
-                self.elements.insert(at, element);
+        self.insert_range(number, path, Some(path));
+    }
+
+    /// The same for the elements from `first` up to and including `last`, or else up to the end of the column. A range
+    /// that ends before its start has only `first`.
+    pub fn insert_range(&mut self, number: ColumnNumber, first: &[u8], last: Option<&[u8]>) {
+        if self.has_whole(number) {
+            return;
+        }
+        self.add(number);
+        let (all, last) = (&self.elements, last.map(|last| Ord::max(last, first)));
+        let from = all.partition_point(|one| one.ends_before(number, first));
+        let to = all.partition_point(|one| one.starts_by(number, last));
+        let overlapped = all.get(from..to).unwrap_or_default();
+        let start = match overlapped.first() {
+            Some(one) => Ord::min(&*one.first, first),
+            None => first,
+        };
+        let end = match overlapped.last() {
+            Some(one) => one.last().zip(last).map(|(a, b)| Ord::max(a, b)),
+            None => last,
+        };
+        let joined = PathRange::new(number, start, end);
+        self.elements.drain(from..to);
+        self.elements.insert(from, joined);
+    }
+
+    /// Adds all that another set wants.
+    pub fn insert_all(&mut self, other: &Self) {
+        if let (Some(own), Some(mask)) = (self.mask(), other.mask()) {
+            self.first = own | mask;
+            return;
+        }
+        for number in other.iter() {
+            if other.has_whole(number) {
+                self.insert(number);
+            }
+            for (first, last) in other.ranges(number) {
+                self.insert_range(number, first, last);
             }
         }
     }
 
-    /// The paths of the elements that are wanted of a column; none if it is wanted as a whole.
-    pub fn elements(&self, number: ColumnNumber) -> impl Iterator<Item = &[u8]> {
-        let from = self
-            .elements
-            .partition_point(|(column, _)| *column < number);
+    /// The first and last paths of the elements that are wanted of a column, ascending; none if it is wanted as a whole.
+    pub fn ranges(&self, number: ColumnNumber) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
+        let from = self.elements.partition_point(|one| one.column < number);
         let elements = self.elements.get(from..).unwrap_or_default().iter();
         elements
-            .take_while(move |(column, _)| *column == number)
-            .map(|(_, path)| &**path)
+            .take_while(move |one| one.column == number)
+            .map(|one| (&*one.first, one.last()))
+    }
+
+    /// Whether it has a range of more than one element, which release 0.5 cannot decode.
+    #[must_use]
+    #[inline]
+    pub fn has_long_range(&self) -> bool {
+        self.elements.iter().any(|one| one.end != RangeEnd::First)
+    }
+
+    /// Wants the whole columns in place of such ranges.
+    pub fn widen_long_ranges(&mut self) {
+        let long = self
+            .elements
+            .iter()
+            .filter(|one| one.end != RangeEnd::First);
+        let long: Self = long.map(|one| one.column).collect();
+        self.elements.retain(|one| !long.contains(one.column));
     }
 
     /// Adds a column as a whole.
     pub fn insert(&mut self, number: ColumnNumber) {
-        self.elements.retain(|(column, _)| *column != number);
+        self.elements.retain(|one| one.column != number);
         self.add(number);
     }
 
@@ -119,20 +217,22 @@ impl ColumnSet {
     }
 
     /// Whether the set has a column with all its elements.
+    #[must_use]
     #[inline]
-    pub(super) fn has_whole(&self, number: ColumnNumber) -> bool {
-        self.contains(number) && self.elements(number).next().is_none()
+    pub fn has_whole(&self, number: ColumnNumber) -> bool {
+        self.contains(number) && self.ranges(number).next().is_none()
     }
 
     /// Whether the set has a cell: its column as a whole, or this element.
-    pub(super) fn has_cell(&self, number: ColumnNumber, path: Option<&[u8]>) -> bool {
+    #[must_use]
+    pub fn has_cell(&self, number: ColumnNumber, path: Option<&[u8]>) -> bool {
         let is_listed = |path: &[u8]| {
-            self.elements
-                .binary_search_by(|(column, listed)| (*column, &**listed).cmp(&(number, path)))
-                .is_ok()
+            let all = &self.elements;
+            let at = all.partition_point(|one| one.ends_before(number, path));
+            all.get(at)
+                .is_some_and(|one| one.starts_by(number, Some(path)))
         };
-        self.contains(number)
-            && (self.elements(number).next().is_none() || path.is_none_or(is_listed))
+        self.contains(number) && (path.is_none_or(is_listed) || self.has_whole(number))
     }
 
     /// The columns that are in both sets, with the elements that `other` wants of them.
@@ -176,10 +276,18 @@ impl ColumnSet {
         for word in &self.rest {
             out.extend_from_slice(&word.to_le_bytes());
         }
-        put_varint(out, self.elements.len() as u64);
-        for (number, path) in &self.elements {
-            out.extend_from_slice(&number.0.to_le_bytes());
-            put_bytes(out, path);
+        let long = self
+            .elements
+            .iter()
+            .filter(|one| one.end != RangeEnd::First);
+        put_varint(out, (self.elements.len() + long.count()) as u64);
+        for one in &self.elements {
+            // A range is its last path and then its first, or its first twice if it is open. Paths ascend otherwise.
+            let before = (one.end != RangeEnd::First).then(|| one.last().unwrap_or(&one.first));
+            for path in before.into_iter().chain([&*one.first]) {
+                out.extend_from_slice(&one.column.0.to_le_bytes());
+                put_bytes(out, path);
+            }
         }
     }
 
@@ -197,12 +305,21 @@ impl ColumnSet {
             rest.push(u64::from_le_bytes(reader.array().or_truncated(WHAT)?));
         }
         let count = reader.count(3).or_truncated(WHAT)?;
-        let mut elements = Vec::with_capacity(count);
+        let mut elements = Vec::<PathRange>::with_capacity(count);
         for _ in 0..count {
             let number = ColumnNumber(u16::from_le_bytes(reader.array().or_truncated(WHAT)?));
-            elements.push((number, Box::from(reader.bytes().or_truncated(WHAT)?)));
+            let path = reader.bytes().or_truncated(WHAT)?;
+            let is_last_path = |one: &mut PathRange| {
+                one.column == number && one.end == RangeEnd::First && *path <= *one.first
+            };
+            let range = match elements.pop_if(is_last_path) {
+                Some(one) if *one.first == *path => PathRange::new(number, path, None),
+                Some(one) => PathRange::new(number, path, Some(&*one.first)),
+                None => PathRange::new(number, path, Some(path)),
+            };
+            elements.push(range);
         }
-        if !elements.is_sorted_by(|a, b| a < b) {
+        if !elements.is_sorted_by(|a, b| a.ends_before(b.column, &b.first)) {
             return Err(DecodeError::NotAscending {
                 what: "the elements of a set of columns",
             });
@@ -247,6 +364,10 @@ impl Eq for ColumnSet {}
 
 #[cfg(test)]
 mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
     use super::*;
 
     #[test]
@@ -270,13 +391,45 @@ mod tests {
         }
         set.insert_element(other, b"c");
         assert!(set.contains(map));
-        assert!(set.elements(map).eq([b"a", b"b"]));
+        assert!(set.ranges(map).map(|(first, _)| first).eq([b"a", b"b"]));
+        assert!(!set.has_long_range());
         let mut out = Vec::new();
         set.encode(&mut out);
         assert_eq!(ColumnSet::decode(&mut Reader::new(&out)).as_ref(), Ok(&set));
         set.insert(map);
         set.insert_element(map, b"a");
-        assert_eq!(set.elements(map).count(), 0);
-        assert!(set.elements(other).eq([b"c"]));
+        assert!(set.has_whole(map));
+        assert!(set.ranges(other).map(|(first, _)| first).eq([b"c"]));
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { failure_persistence: None, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn a_set_has_the_elements_of_its_ranges(
+            ranges in vec((0..3_u16, 0..12_u8, proptest::option::weighted(0.8, 0..12_u8)), 0..6),
+        ) {
+            let (mut set, mut joined) = (ColumnSet::new(), ColumnSet::new());
+            for (column, first, last) in &ranges {
+                let (mut one, last) = (ColumnSet::new(), last.as_ref().map(std::slice::from_ref));
+                one.insert_range(ColumnNumber(*column), &[*first], last);
+                set.insert_range(ColumnNumber(*column), &[*first], last);
+                joined.insert_all(&one);
+            }
+            prop_assert_eq!(&joined, &set);
+            joined.widen_long_ranges();
+            prop_assert!(!joined.has_long_range());
+            for (column, path) in (0..3_u16).flat_map(|column| (0..13_u8).map(move |path| (column, path))) {
+                let expected = ranges.iter().any(|(own, first, last)| {
+                    *own == column && (*first..=last.unwrap_or(u8::MAX).max(*first)).contains(&path)
+                });
+                let has = |set: &ColumnSet| set.has_cell(ColumnNumber(column), Some([path].as_slice()));
+                prop_assert_eq!(has(&set), expected);
+                prop_assert!(has(&joined) || !expected);
+            }
+            let mut out = Vec::new();
+            set.encode(&mut out);
+            prop_assert_eq!(ColumnSet::decode(&mut Reader::new(&out)), Ok(set));
+        }
     }
 }

@@ -282,17 +282,16 @@ fn front<'a>(head: &'a RowBuf, deletions: &Deletions, view: &RowFilterView<'_>) 
     }
 }
 
-/// Neighbouring columns are read in one go, single elements one by one.
+/// Neighbouring columns are read in one go, ranges of elements one by one.
 fn wanted_positions(view: &RowFilterView<'_>) -> VecDeque<(CellPosition, Option<CellPosition>)> {
     let mut places: VecDeque<(CellPosition, Option<CellPosition>)> = VecDeque::new();
     for number in view.wanted.iter() {
-        let elements = view.wanted.elements(number).map(|path| {
+        let to = number.0.checked_add(1);
+        let to = to.map(|next| cell_position(ColumnNumber(next), &[]));
+        let elements = view.wanted.ranges(number).map(|(first, last)| {
             // Nothing lies between a path and the path with a zero byte behind it.
-            let end = [path, &[0]].concat();
-            (
-                cell_position(number, path),
-                Some(cell_position(number, &end)),
-            )
+            let end = last.map(|last| cell_position(number, &[last, &[0]].concat()));
+            (cell_position(number, first), end.or_else(|| to.clone()))
         });
         let before = places.len();
         places.extend(elements);
@@ -300,8 +299,6 @@ fn wanted_positions(view: &RowFilterView<'_>) -> VecDeque<(CellPosition, Option<
             continue;
         }
         let from = cell_position(number, &[]);
-        let to = number.0.checked_add(1);
-        let to = to.map(|next| cell_position(ColumnNumber(next), &[]));
         match places.back_mut() {
             Some((_, end)) if end.as_ref() == Some(&from) => *end = to,
             _ => places.push_back((from, to)),
@@ -355,6 +352,26 @@ mod tests {
         wanted.insert_element(COLUMN, b"none");
         let (_, seen) = read_in_parts(&row.finish(), &wanted);
         assert_eq!((seen.live, seen.tombstones), (true, 2));
+    }
+
+    #[test]
+    fn a_range_reads_only_its_elements() {
+        let mut row = RowBuilder::new();
+        for key in 0..30_000_u16 {
+            row.element(
+                COLUMN,
+                &key.to_be_bytes(),
+                CellRef::live(WriteTime(1), b"v"),
+            );
+        }
+        let [first, last, open] = [10_u16, 12, 29_998].map(u16::to_be_bytes);
+        let mut wanted = ColumnSet::new();
+        wanted.insert_range(COLUMN, &first, Some(last.as_slice()));
+        wanted.insert_range(COLUMN, &open, None);
+        let (out, _) = read_in_parts(&row.finish(), &wanted);
+        let paths = cells(RowRef::trusted(&out)).filter_map(|(_, path, _)| path);
+        let expected = [10_u16, 11, 12, 29_998, 29_999].map(u16::to_be_bytes);
+        assert_eq!(Vec::from_iter(paths), expected);
     }
 
     #[test]

@@ -20,6 +20,9 @@ use crate::view::liveness::LIVENESS;
 /// A column, and the version of the row in which it lies.
 type ColumnVersion<'a> = (RawColumn<'a>, VersionRef<'a>);
 
+/// The elements of a column that are still to be merged, and the version of the row in which they lie.
+type ElementSource<'a> = (Elements<'a>, VersionRef<'a>);
+
 /// The merge of the versions of a row, with its marker, its deletions and the wanted cells, dead or alive.
 ///
 /// Returns `None` if that saves little, if the row is large, or if it has a generation. Merge the versions whole then.
@@ -144,7 +147,7 @@ impl WantedMerge<'_> {
     }
 
     fn add_elements(&mut self, number: ColumnNumber, versions: &[ColumnVersion<'_>]) {
-        let mut sources = SmallVec::<[(Elements<'_>, VersionRef<'_>); 8]>::new();
+        let mut sources = SmallVec::<[ElementSource<'_>; 8]>::new();
         let mut own = None::<Deletion>;
         for (column, version) in versions.iter().filter(|(column, _)| column.is_complex()) {
             if let Some(complex) = column.complex() {
@@ -158,32 +161,42 @@ impl WantedMerge<'_> {
                 .open_complex(number, Some(own), own.timestamp, &mut self.out);
         }
         let (deletion, wanted) = (own.or(self.deletion), self.wanted);
-        let (is_whole, mut named) = (wanted.has_whole(number), wanted.elements(number));
-        loop {
-            let takes_each = is_whole || self.search.is_some();
-            let next = if takes_each {
-                let firsts = sources.iter().filter_map(|(one, _)| one.clone().next());
-                firsts.map(|(path, _)| path).min()
-            } else {
-                // One that the search has passed is in no source any more.
-                named.next()
-            };
-            let Some(path) = next else { break };
-            if !takes_each {
-                for (elements, version) in &mut sources {
-                    version.seek_near(number, elements, path);
-                }
+        let is_whole = wanted.has_whole(number);
+        while (is_whole || self.search.is_some())
+            && let Some(path) = first_path(&sources)
+        {
+            self.add_element((number, path), &mut sources, deletion);
+        }
+        // What the search has passed is in no source any more.
+        for (first, last) in wanted.ranges(number) {
+            for (elements, version) in &mut sources {
+                version.seek_near(number, elements, first);
+                elements.pass_before(Some(first));
             }
-            let cells = sources.iter_mut().filter_map(|(one, _)| take_at(one, path));
-            if let Some(cell) = self.winner_of(cells, (number, Some(path)), deletion) {
-                if !self.writer.is_open() {
-                    self.writer
-                        .open_complex(number, None, cell.timestamp, &mut self.out);
-                }
-                self.writer.element(path, &cell, &mut self.out);
+            while let Some(path) = first_path(&sources)
+                && last.is_none_or(|last| path <= last)
+            {
+                self.add_element((number, path), &mut sources, deletion);
             }
         }
         self.writer.close_complex(&mut self.out);
+    }
+
+    /// Merges the versions of the element that is first in the sources.
+    fn add_element(
+        &mut self,
+        (number, path): (ColumnNumber, &[u8]),
+        sources: &mut [ElementSource<'_>],
+        deletion: Option<Deletion>,
+    ) {
+        let cells = sources.iter_mut().filter_map(|(one, _)| take_at(one, path));
+        if let Some(cell) = self.winner_of(cells, (number, Some(path)), deletion) {
+            if !self.writer.is_open() {
+                self.writer
+                    .open_complex(number, None, cell.timestamp, &mut self.out);
+            }
+            self.writer.element(path, &cell, &mut self.out);
+        }
     }
 
     /// The version of a cell that wins, unless it is shadowed. It keeps its value only if it is wanted.
@@ -205,9 +218,13 @@ impl WantedMerge<'_> {
     }
 }
 
-/// Passes the elements up to a path, and returns the one that has it.
+fn first_path<'a>(sources: &[ElementSource<'a>]) -> Option<&'a [u8]> {
+    let firsts = sources.iter().filter_map(|(one, _)| one.clone().next());
+    firsts.map(|(path, _)| path).min()
+}
+
+/// Takes the next element if it has this path.
 fn take_at<'a>(elements: &mut Elements<'a>, path: &[u8]) -> Option<CellRef<'a>> {
-    elements.pass_before(Some(path));
     let mut behind = elements.clone();
     let (_, cell) = behind.next().filter(|(found, _)| *found == path)?;
     *elements = behind;
@@ -290,14 +307,15 @@ mod tests {
         fn the_wanted_cells_read_as_the_whole_row(
             mut versions in vec(version(), 0..4),
             (time, whole, dropped) in (0..8_i64, any::<u8>(), 0..3 * COLUMNS),
-            keys in vec(prop_oneof![0..4_u16, 0..320_u16], 0..3),
+            keys in vec((prop_oneof![0..4_u16, 0..320_u16], proptest::option::weighted(0.9, 0..3_u16)), 0..3),
             (bound, void) in (proptest::option::of(0..8_i64), proptest::option::of(0..8_i64)),
         ) {
             versions.push(long_map(300, time));
             let known: ColumnSet = (0..COLUMNS).filter(|column| *column != dropped).map(ColumnNumber).collect();
             let mut wanted: ColumnSet = known.iter().filter(|column| *column != MAP && (whole >> column.0) & 1 == 1).collect();
-            for key in keys.iter().filter(|_| known.contains(MAP)) {
-                wanted.insert_element(MAP, &key.to_be_bytes());
+            for (key, more) in keys.iter().filter(|_| known.contains(MAP)) {
+                let last = more.map(|more| (key + more).to_be_bytes());
+                wanted.insert_range(MAP, &key.to_be_bytes(), last.as_ref().map(<[u8; 2]>::as_slice));
             }
             let void = Vec::from_iter(void.map(|until| (MAP, WriteTime(until))));
             let view = RowFilterView { bound: bound.map(WriteTime), void: &void, ..view_of(&known, &wanted) };
@@ -326,12 +344,14 @@ mod tests {
         let known: ColumnSet = (0..COLUMNS).map(ColumnNumber).collect();
         let mut wanted: ColumnSet = [ColumnNumber(2)].into_iter().collect();
         wanted.insert_element(MAP, &700_u16.to_be_bytes());
+        let [first, last] = [800_u16, 802].map(u16::to_be_bytes);
+        wanted.insert_range(MAP, &first, Some(last.as_slice()));
         for elements in [1_000, 30_000] {
             let [old, new] = [long_map(elements, 1), long_map(2, 2)].map(VersionBuf::new);
             let versions = [new.as_ref(), old.as_ref()];
             let row = merge_for_reader(&versions, &view_of(&known, &wanted)).unwrap();
             // The first element shows that the row exists.
-            assert_eq!(cells(row.as_ref()).count(), 2);
+            assert_eq!(cells(row.as_ref()).count(), 5);
             assert!(old.is_indexed() && !new.is_indexed());
             assert!(merge_wanted(&versions, &known).is_none());
         }

@@ -16,7 +16,7 @@ use crate::bind::project::{GroupLimits, Groups, RowContext};
 use crate::bind::token::token_range;
 use crate::error::{DiagnosticCode, PlanError, PlanErrorKind};
 use crate::expr::{BindContext, BindValues, Term};
-use crate::plan::{FilterTest, Like, ReadPlan, Restrictions, TermsTest, ValueSet};
+use crate::plan::{FilterTest, Like, NamedElements, ReadPlan, Restrictions, TermsTest, ValueSet};
 
 /// The request's page size and paging state.
 #[derive(Debug, Clone, Copy)]
@@ -144,23 +144,11 @@ impl ReadPlan {
     /// The columns to read, now that the keys of elements such as `m[?]` are known.
     #[inline]
     fn bound_columns<V: BindValues + ?Sized>(&self, values: &V) -> ColumnSet {
-        if !self.projection.has_marker {
-            return self.columns.clone();
+        if self.elements.is_empty() {
+            self.columns.clone()
+        } else {
+            NamedElements::bind(&self.elements, &self.columns, values)
         }
-        let mut columns = self
-            .projection
-            .columns_with(&|index| match values.get(index) {
-                Bound::Value(bytes) => Some(bytes),
-                Bound::Null | Bound::Unset => None,
-            });
-        let filters = &self.restrictions.filters;
-        for number in self.columns.iter() {
-            let is_filtered = filters.iter().any(|one| one.column.number == number);
-            if is_filtered || !columns.contains(number) {
-                columns.insert(number);
-            }
-        }
-        columns
     }
 
     /// How the rows of the answer must be put into order, if the command does not see to it.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cql_mutation::{ColumnSet, Order, Statics};
 use cql_schema::{Column, ColumnKind, Keyspace, KeyspaceKind, Table};
-use cql_syntax::{OrderBy, OrderByColumn, Select, TableFunction};
+use cql_syntax::{Expr, OrderBy, OrderByColumn, Select, TableFunction};
 use cql_types::{ComponentOrder, CqlType};
 
 use crate::compile::modify::UsingClause;
@@ -14,7 +14,10 @@ use crate::compile::selector::Masks;
 use crate::compile::{access, advice, feed, fragments, index_hints, nearest};
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::{Receiver, Term, Variables};
-use crate::plan::{FeedPlan, FilterTerm, Projection, ReadPlan, Restrictions, ResultColumn};
+use crate::plan::{
+    ElementSelector, FeedPlan, FilterTerm, NamedElements, Projection, ReadPlan, Restrictions,
+    ResultColumn,
+};
 
 /// Plans a SELECT and names the columns of its result.
 pub(crate) fn select(
@@ -148,21 +151,12 @@ pub(super) fn plan(
     let ordered_across = ordered_columns(order_by, table)
         .filter(|_| !restrictions.names_one_partition() && !is_one_row);
     let ranked = nearest.as_ref().map(|nearest| &nearest.column);
-    let int = |name| Receiver {
-        name,
-        ty: &CqlType::Int,
-    };
-    let per_partition_limit = select
-        .per_partition_limit
-        .as_ref()
-        .map(|expr| Term::compile(expr, int("[per_partition_limit]"), variables))
-        .transpose()?;
-    let limit = select
-        .limit
-        .as_ref()
-        .map(|expr| Term::compile(expr, int("[limit]"), variables))
-        .transpose()?;
+    let per_partition = select.per_partition_limit.as_ref();
+    let per_partition_limit = limit_term(per_partition, "[per_partition_limit]", variables)?;
+    let limit = limit_term(select.limit.as_ref(), "[limit]", variables)?;
     let (columns, statics) = read_columns(&projection, &restrictions, ranked, table);
+    let selected = |column: &Column| ElementSelector::of_projection(&projection, column);
+    let elements = NamedElements::of_read(table, &columns, &restrictions, &selected);
     let warnings = warnings(&projection, &restrictions);
     let result = projection.result_columns(table);
     // Groups by a function of a column tell in which interval its values lie.
@@ -185,6 +179,7 @@ pub(super) fn plan(
         restrictions,
         projection,
         columns,
+        elements,
         statics,
         distinct: select.distinct,
         bypass_cache: select.bypass_cache.is_some(),
@@ -197,6 +192,16 @@ pub(super) fn plan(
         warnings,
     };
     Ok((plan, result))
+}
+
+fn limit_term(
+    expr: Option<&Expr>,
+    name: &str,
+    variables: &mut Variables,
+) -> Result<Option<Term>, PlanError> {
+    let ty = &CqlType::Int;
+    expr.map(|expr| Term::compile(expr, Receiver { name, ty }, variables))
+        .transpose()
 }
 
 pub(super) fn read_columns(

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cql_schema::{ColumnKind, Table};
+use cql_schema::{Column, ColumnKind, Table};
 use cql_syntax::{
     BatchStatement, BatchStatementKind, Expr, InsertSource, Let, Name, QualifiedName, Select,
     Selectors, Transaction, TransactionSelect,
@@ -14,8 +14,8 @@ use crate::compile::{modify, reference, select};
 use crate::error::{PlanError, PlanErrorKind};
 use crate::expr::{Clause, NamedRow, Term, Variables, user_mask};
 use crate::plan::{
-    Item, LetPlan, Projection, ReadPlan, ResultColumn, TransactionPlan, TransactionResult,
-    TransactionWrite,
+    ElementSelector, Item, LetPlan, NamedElements, Projection, ReadPlan, ResultColumn,
+    TransactionPlan, TransactionResult, TransactionWrite,
 };
 
 /// The most `LET`s and writes. Each may need a read of its own.
@@ -210,7 +210,7 @@ fn named_row(
     Ok(plan)
 }
 
-/// The plan of a `LET` that reads only the columns which references name.
+/// The plan of a `LET` that reads only the columns and elements which references name.
 fn narrowed((mut read, row): (ReadPlan, NamedRow)) -> LetPlan {
     let mut projection = Projection::empty();
     let items = row.references.iter().map(|reference| Item {
@@ -222,6 +222,16 @@ fn narrowed((mut read, row): (ReadPlan, NamedRow)) -> LetPlan {
     projection.show(items);
     (read.columns, read.statics) =
         select::read_columns(&projection, &read.restrictions, None, &row.table);
+    let selected = |column: &Column| -> Option<Vec<ElementSelector>> {
+        let mut references = row.references.iter();
+        match references.find(|one| one.column.id() == column.id()) {
+            Some(one) if one.keys.len() < one.uses => None,
+            Some(one) => one.keys.iter().map(ElementSelector::of_key).collect(),
+            None => Some(Vec::new()),
+        }
+    };
+    read.elements =
+        NamedElements::of_read(&row.table, &read.columns, &read.restrictions, &selected);
     read.projection = projection;
     LetPlan {
         name: row.name,

@@ -206,6 +206,9 @@ fn referenced_element(
         CqlType::clone(element),
     );
     let term = compiler.receive(key, Receiver { name, ty: &ty })?;
+    if compiler.variables.is_in_transaction() {
+        compiler.variables.references().note_element(&whole, &term);
+    }
     Ok(overload::call(
         &ELEMENT,
         vec![whole, Typed { term, ty }],

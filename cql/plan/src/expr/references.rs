@@ -40,6 +40,8 @@ pub(crate) struct Reference {
     pub(crate) user_mask: Option<UserCall>,
     /// How often the transaction names it.
     pub(crate) uses: usize,
+    /// The key of each use that takes one element of it, as in `x.m[7]`.
+    pub(crate) keys: Vec<Term>,
     pub(crate) is_tested: bool,
     pub(crate) is_written: bool,
 }
@@ -83,6 +85,18 @@ impl References {
         })
     }
 
+    /// Notes that only the element with this key is taken of a value, if that is just a reference.
+    pub(crate) fn note_element(&mut self, whole: &Typed<Infallible>, key: &Term) {
+        if let Term::Marker { index, .. } = &whole.term
+            && let Some((row, position)) = Self::locate(*index)
+            && let Some(row) = self.rows.get_mut(row)
+            && let Some(reference) = row.references.get_mut(position)
+            && reference.column.ty == whole.ty
+        {
+            reference.keys.push(key.clone());
+        }
+    }
+
     /// The term of `row.column`.
     pub(crate) fn column(
         &mut self,
@@ -121,6 +135,7 @@ impl References {
                 marker,
                 user_mask: None,
                 uses: 0,
+                keys: Vec::new(),
                 is_tested: false,
                 is_written: false,
             });

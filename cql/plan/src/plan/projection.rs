@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use cql_mutation::ColumnSet;
 use cql_schema::{Column, ColumnKind, ColumnNumber, Keyspace, Table};
-use cql_types::{CqlType, is_lossless};
+use cql_types::CqlType;
 
-use crate::expr::{Aggregate, ELEMENT, Term, UserCall, masked, user_mask};
+use crate::expr::{Aggregate, Term, UserCall, masked, user_mask};
 
 /// The most clustering columns of a plain projection.
 pub(crate) const PLAIN_CLUSTERING_MAX: usize = 8;
@@ -335,31 +335,9 @@ impl Projection {
         self.plain_items.is_none() || self.repeats > 1
     }
 
-    /// The static and regular columns that the result needs, and of collections only the elements if it shows no more.
+    /// The static and regular columns that the result needs.
     pub(crate) fn columns(&self) -> ColumnSet {
-        self.columns_with(&|_| None)
-    }
-
-    /// As [`Projection::columns`], where `bound` gives the values of the markers that name elements.
-    pub(crate) fn columns_with<'t>(
-        &'t self,
-        bound: &dyn Fn(usize) -> Option<&'t [u8]>,
-    ) -> ColumnSet {
-        let mut columns = ColumnSet::new();
-        for (index, slot) in self.slots.iter().enumerate() {
-            let mut keys = Vec::new();
-            let only_elements = self
-                .terms()
-                .all(|term| is_elements_of(term, index, bound, &mut keys));
-            if only_elements && !keys.is_empty() {
-                for key in keys {
-                    columns.insert_element(slot.number, key);
-                }
-            } else {
-                columns.insert(slot.number);
-            }
-        }
-        columns
+        self.slots.iter().map(|slot| slot.number).collect()
     }
 
     /// Whether the result shows a column, or something of it.
@@ -381,7 +359,7 @@ impl Projection {
         self.terms().any(|term| term.reads(wanted))
     }
 
-    fn terms(&self) -> impl Iterator<Item = &Term<Source>> {
+    pub(super) fn terms(&self) -> impl Iterator<Item = &Term<Source>> {
         let shown = self.items.iter().map(|item| &item.term);
         shown
             .chain(self.aggregates.iter().map(|aggregated| &aggregated.of))
@@ -476,62 +454,6 @@ fn memoize(term: &mut Term<Source>, slots: &[Slot], free: &mut Range<usize>) {
     for part in parts {
         memoize(part, slots, free);
     }
-}
-
-/// Whether a term shows no more of a slot than elements whose keys name them exactly; notes the keys.
-fn is_elements_of<'t>(
-    term: &'t Term<Source>,
-    slot: usize,
-    bound: &dyn Fn(usize) -> Option<&'t [u8]>,
-    keys: &mut Vec<&'t [u8]>,
-) -> bool {
-    match term {
-        Term::Null | Term::Constant(_) | Term::Marker { .. } => true,
-        Term::Column(Source::Cell(at) | Source::WriteTime(at) | Source::Ttl(at)) => *at != slot,
-        Term::Column(_) => true,
-        Term::Parts { parts, .. } => parts
-            .iter()
-            .all(|part| is_elements_of(part, slot, bound, keys)),
-        Term::Call(call) => {
-            if let ([Term::Column(Source::Cell(at)), key], [ty, ..]) =
-                (call.arguments.as_slice(), call.types.as_slice())
-                && *at == slot
-                && std::ptr::eq(call.function, &ELEMENT)
-                && is_named_by_key(ty)
-                && let Some(key) = key_bytes(key, bound)
-            {
-                keys.push(key);
-                return true;
-            }
-            let mut arguments = call.arguments.iter();
-            arguments.all(|term| is_elements_of(term, slot, bound, keys))
-        }
-    }
-}
-
-/// The bytes of a key that is the same for all rows, if they are known.
-fn key_bytes<'t>(
-    key: &'t Term<Source>,
-    bound: &dyn Fn(usize) -> Option<&'t [u8]>,
-) -> Option<&'t [u8]> {
-    match key {
-        Term::Constant(bytes) => Some(&**bytes),
-        // A value with parts may be normalized before it is compared.
-        Term::Marker { index, ty, .. } if ty.is_scalar() => bound(*index),
-        Term::Null | Term::Marker { .. } | Term::Column(_) | Term::Parts { .. } | Term::Call(_) => {
-            None
-        }
-    }
-}
-
-/// Whether elements of a collection lie apart, each at the bytes of its key.
-fn is_named_by_key(ty: &CqlType) -> bool {
-    ty.is_multi_cell()
-        && match ty {
-            CqlType::Map { key, .. } => is_lossless(key),
-            CqlType::Set { element, .. } => is_lossless(element),
-            _ => false,
-        }
 }
 
 /// A column of a result.

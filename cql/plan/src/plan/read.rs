@@ -7,6 +7,7 @@ use cql_schema::{Column, Table, VectorIndex};
 
 use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::Term;
+use crate::plan::elements::NamedElements;
 use crate::plan::projection::Projection;
 use crate::plan::restrictions::{RangeOp, Restrictions};
 
@@ -58,6 +59,8 @@ pub struct ReadPlan {
     pub(crate) restrictions: Restrictions,
     pub(crate) projection: Projection,
     pub(crate) columns: ColumnSet,
+    /// The collections among those columns of which only some elements are read.
+    pub(crate) elements: Vec<NamedElements>,
     pub(crate) statics: Statics,
     pub(crate) distinct: bool,
     pub(crate) bypass_cache: bool,

@@ -163,7 +163,12 @@ fn select(
 }
 
 /// The rows that a statement gives, a line each.
-fn run(session: &mut Session, store: &mut Store, text: &str, ctx: &BindContext) -> String {
+pub(crate) fn run(
+    session: &mut Session,
+    store: &mut Store,
+    text: &str,
+    ctx: &BindContext,
+) -> String {
     let prepared = match session.run(text) {
         Outcome::Prepared(prepared) => prepared,
         Outcome::Changed(_) => return String::new(),

@@ -57,13 +57,12 @@ fn shown(results: &[ReadResult], wanted: &ColumnSet) -> Vec<String> {
         let mut cells = Vec::new();
         let columns = row.into_iter().flat_map(RowRef::cells);
         for (number, column) in columns.filter(|(number, _)| wanted.contains(*number)) {
-            let paths: Vec<&[u8]> = wanted.elements(number).collect();
             match column {
                 ColumnRef::Simple(cell) => cells.push(format!("{number:?} {cell:?}")),
                 ColumnRef::Complex(complex) => {
                     let elements = complex.elements();
                     let elements =
-                        elements.filter(|(path, _)| paths.is_empty() || paths.contains(path));
+                        elements.filter(|(path, _)| wanted.has_cell(number, Some(*path)));
                     cells.extend(elements.map(|element| format!("{number:?} {element:?}")));
                 }
             }
@@ -98,9 +97,11 @@ fn differing() -> impl Strategy<Value = Vec<Replica>> {
     holding(writes, prop::collection::vec(copying(), 2..=3))
 }
 
-/// Commands that often want few columns, or single elements.
+/// Commands that often want few columns, or some elements.
 fn narrow_command() -> impl Strategy<Value = ReadCommand> {
-    let element = prop::option::weighted(0.3, (prop::sample::select(vec![2, 3, 5]), b'a'..b'd'));
+    let last = prop::option::weighted(0.8, b'a'..b'd');
+    let element =
+        prop::option::weighted(0.3, (prop::sample::select(vec![2, 3, 5]), b'a'..b'd', last));
     (command(), any::<u8>(), any::<u8>(), element).prop_map(|(mut command, one, other, element)| {
         if command.filter.is_empty() {
             let columns = command.columns.iter();
@@ -108,10 +109,11 @@ fn narrow_command() -> impl Strategy<Value = ReadCommand> {
                 .filter(|column| one & other & 1 << column.0 != 0)
                 .collect();
         }
-        if let Some((column, path)) = element {
+        if let Some((column, first, last)) = element {
+            let last = last.as_ref().map(std::slice::from_ref);
             command
                 .columns
-                .insert_element(ColumnNumber(column), &[path]);
+                .insert_range(ColumnNumber(column), &[first], last);
         }
         command
     })
@@ -127,7 +129,7 @@ proptest! {
     ) {
         let whole = ReadCommand { page: PageLimit::NONE, ..command.clone() };
         let alone = |data: &Data| [read_result(&whole, &TABLE, data, Copying::Whole)];
-        let has_elements = command.columns.iter().any(|column| command.columns.elements(column).next().is_some());
+        let has_elements = command.columns.iter().any(|column| !command.columns.has_whole(column));
         // With the cell by which a row exists, on which digests rest.
         let seen = |results: &[ReadResult]| if has_elements { shown(results, &command.columns) } else { rows(results) };
         let all = together(&replicas);

@@ -33,9 +33,7 @@ impl Reads {
         if let Some((_, shared)) = self.commands.get_mut(first)
             && has_same_rows(shared, command)
         {
-            for column in command.columns.iter() {
-                shared.columns.insert(column);
-            }
+            shared.columns.insert_all(&command.columns);
             if shared.statics == Statics::Skip {
                 shared.statics = command.statics;
             }

@@ -8,6 +8,7 @@ use cql_plan::PlanError;
 use cql_protocol::{ErrorBody, RateLimitedOperation};
 use cql_schema::Table;
 use cql_types::Consistency;
+use node_cluster::ClusterFeature;
 use node_coordinator::{Coordinator, DirectOutcome, ReadError, ReadOutcome, ReadPage, ShardView};
 
 use crate::exec::aggregate::Aggregation;
@@ -62,6 +63,12 @@ pub(super) fn read_level(
     coordinator.raised_level(state, std::iter::once(command.table), level)
 }
 
+/// Whether a command has a range of elements that a replica of release 0.5 may get.
+#[inline]
+pub(super) fn must_widen(command: &ReadCommand, state: &ShardView) -> bool {
+    command.columns.has_long_range() && !state.feature_enabled(ClusterFeature::DataFormat6)
+}
+
 /// Reads, and answers in this time slice if that is little work.
 pub(super) fn fetch(
     coordinator: &Rc<Coordinator>,
@@ -72,6 +79,14 @@ pub(super) fn fetch(
     mut reply: RowsReply,
     out: &mut BytesMut,
 ) -> Result<Outcome, ErrorBody> {
+    let mut widened = None;
+    let command = if must_widen(command, &state) {
+        let whole = widened.insert(Box::new(command.clone()));
+        whole.columns.widen_long_ranges();
+        &**whole
+    } else {
+        command
+    };
     let checked = coordinator.check_clock([command.table]);
     checked.map_err(failure::clock)?;
     reply.options.level = read_level(coordinator, &state, command, reply.options.level);

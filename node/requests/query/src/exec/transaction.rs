@@ -27,6 +27,7 @@ use node_coordinator::{
 use super::execution::Execution;
 use super::forwarded_message::{ForwardedStatement, decode_result, write_result};
 use super::outcome::Outcome;
+use super::read::must_widen;
 use super::read_reply::{Sink, finish};
 use super::write::{WriteExecution, check_sizes};
 use super::write_reply::WriteReply;
@@ -228,8 +229,13 @@ impl TransactionRequest {
         Some(OnLeader::Forwarded(forwarding))
     }
 
-    pub(super) fn run(self, mut writing: WriteExecution) -> Result<Outcome, ErrorBody> {
+    pub(super) fn run(mut self, mut writing: WriteExecution) -> Result<Outcome, ErrorBody> {
         self.admit(&mut writing)?;
+        for (_, command) in &mut self.keys.reads {
+            if must_widen(command, &writing.state) {
+                command.columns.widen_long_ranges();
+            }
+        }
         if writing.reply.responder.wants_routing {
             writing.reply.routing = self.routing(&writing);
         }

@@ -28,7 +28,7 @@ pub(crate) struct StoredVersions {
 impl StoredVersions {
     /// A row of the engine, with an index if it is often asked for single elements.
     pub(super) fn version<'a>(&'a mut self, row: RowRef<'a>, wanted: &ColumnSet) -> VersionRef<'a> {
-        let has_elements = |number| wanted.elements(number).next().is_some();
+        let has_elements = |number| !wanted.has_whole(number);
         if !(ROW_BYTES_MIN..=BYTES_MAX).contains(&row.as_bytes().len())
             || !wanted.iter().any(has_elements)
         {
