@@ -190,6 +190,7 @@ impl Member {
                 ballot: None,
                 proposer: ProposerId(0),
                 read: Some(Arc::new(read)),
+                element_test: None,
             },
         };
         for shard in &self.node.shards {

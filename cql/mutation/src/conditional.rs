@@ -8,12 +8,15 @@ mod encoding;
 mod list_change;
 mod retime;
 
+use std::sync::Arc;
+
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{PartitionKey, WriteTime};
 
 use crate::expiry::expiry_time;
-use crate::read::{ReadCommand, ReadResult, RowName};
-use crate::row::RowRef;
+use crate::large::cells;
+use crate::read::{ColumnSet, ReadCommand, ReadResult, RowName};
+use crate::row::{RowBuf, RowRef};
 use crate::update::{PartitionUpdate, PartitionUpdateBuilder, UNASSIGNED};
 
 pub use calculation::{Calculation, Sign};
@@ -103,6 +106,93 @@ impl ConditionalUpdate {
             && !self.returns_rows
             && self.conditions.is_empty()
             && !self.has_dependent_changes()
+    }
+
+    /// Its conditions alone, with a read of only the elements that it tests or writes; `None` if that would save nothing.
+    ///
+    /// If they [hold](Self::holds) for the rows of that read, the update may be evaluated with those. Otherwise it needs
+    /// its own read, because the client then gets the whole collections.
+    #[must_use]
+    #[inline]
+    pub fn element_test(&self, table: &Table) -> Option<Arc<Self>> {
+        let has_key = |one: &Condition| matches!(&one.test, RowTest::Column(it) if it.has_key());
+        if !self.conditions.iter().any(has_key) {
+            return None;
+        }
+        self.build_element_test(table)
+    }
+
+    #[inline(never)]
+    fn build_element_test(&self, table: &Table) -> Option<Arc<Self>> {
+        if table.options.cdc.has_images() || self.write_bytes() as u64 > Self::SHORT_READ_BYTES {
+            return None;
+        }
+        let mut columns = self.touched_elements(table)?;
+        if columns.iter().all(|number| columns.has_whole(number)) {
+            return None;
+        }
+        for number in self.read.columns.iter() {
+            if !columns.contains(number) {
+                columns.insert(number);
+            }
+        }
+        Some(Arc::new(Self {
+            read: ReadCommand {
+                columns,
+                ..self.read.clone()
+            },
+            key: self.key.clone(),
+            conditions: self.conditions.clone(),
+            lists: Vec::new(),
+            calculations: Vec::new(),
+            update: PartitionUpdate::default(),
+            is_transaction: false,
+            returns_rows: false,
+        }))
+    }
+
+    /// What it tests, and what it writes of the same columns, where a later cell draws a warning. Returns `None` if it
+    /// tests or deletes a row as a whole.
+    fn touched_elements(&self, table: &Table) -> Option<ColumnSet> {
+        let (update, mut columns) = (&self.update, ColumnSet::new());
+        if update.deletion.is_some() || !update.tombstones.is_empty() {
+            return None;
+        }
+        for condition in &self.conditions {
+            let RowTest::Column(tested) = &condition.test else {
+                return None;
+            };
+            match tested.element(&table.column_by_number(tested.column)?.ty) {
+                Some(path) => columns.insert_element(tested.column, path),
+                None => columns.insert(tested.column),
+            }
+        }
+        let rows = update.rows.iter().map(|(_, row)| row);
+        for row in rows.chain(&update.static_row).map(RowBuf::as_ref) {
+            if row.deletion().is_some() {
+                return None;
+            }
+            for (number, _) in row.collection_deletions() {
+                if columns.contains(number) {
+                    columns.insert(number);
+                }
+            }
+            for (number, path, _) in cells(row) {
+                if let Some(path) = path.filter(|_| columns.contains(number)) {
+                    columns.insert_element(number, path);
+                }
+            }
+        }
+        Some(columns)
+    }
+
+    /// Whether all conditions hold for what [`ConditionalUpdate::read`] has found.
+    #[must_use]
+    pub fn holds(&self, table: &Table, found: &ReadResult) -> bool {
+        let (rows, read) = (FoundRows::new(found), &self.read);
+        self.conditions
+            .iter()
+            .all(|one| one.holds(table, rows.get(&one.row), &read.columns, read.now) == Ok(true))
     }
 
     /// Tests the conditions against what [`ConditionalUpdate::read`] has found. If they hold, returns what to write at `time`.

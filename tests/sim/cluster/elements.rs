@@ -2,7 +2,7 @@
 
 use cql_protocol::{OutgoingParameters, OutgoingValues};
 use cql_types::Bound;
-use cql_types::Consistency::{self, All, One};
+use cql_types::Consistency::{self, All, One, Quorum};
 use node_cluster::ClusterFeature;
 use node_env::injection::{Action, Parameters, Times};
 use node_rpc::simulation::SimNetwork;
@@ -69,5 +69,40 @@ fn a_slice_is_read_alone_once_the_upgrade_is_finalized(#[values(true, false)] is
         let (before, _) = total.split_once(" bytes").unwrap();
         let bytes: usize = before.rsplit(' ').next().unwrap().parse().unwrap();
         assert_eq!(bytes < MAP_BYTES, is_finalized, "{plan}");
+    });
+}
+
+#[rstest]
+#[case::paxos(3, "", true)]
+#[case::paxos_beside_the_previous_release(3, "", false)]
+#[case::only_replica(1, "", true)]
+#[case::strong(3, "WITH transactional_mode = 'full'", true)]
+fn only_a_failed_condition_needs_the_whole_collection(
+    #[case] replicas: u8,
+    #[case] options: &str,
+    #[case] is_finalized: bool,
+) {
+    run(1, async {
+        let keyspace = format!(
+            "CREATE KEYSPACE s WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {replicas}}}"
+        );
+        let table = format!("{} {options}", TABLE.replace("k.t", "s.t"));
+        let (_network, members) = start(&[keyspace.as_str(), table.as_str()], is_finalized).await;
+        let level = if options.is_empty() { All } else { Quorum };
+        fill(&members[0], "s.t", level).await;
+
+        let update = "UPDATE s.t SET v = 1, m[7] = 0x70 WHERE p = 1 IF m[7] = 0x07";
+        let plan = analysis(&members[0], level, update).await;
+        assert_eq!(
+            plan.contains("reading from a majority"),
+            !is_finalized,
+            "{plan}"
+        );
+        let select = "SELECT v FROM s.t WHERE p = 1";
+        assert_eq!(members[0].request(Quorum, select).await.unwrap(), [1]);
+
+        let whole = cells(&members[0], Quorum, "SELECT m FROM s.t WHERE p = 1").await;
+        let failed = cells(&members[0], level, update).await;
+        assert!(failed[0] == [0] && failed[1..] == whole);
     });
 }

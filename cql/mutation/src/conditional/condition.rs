@@ -7,7 +7,7 @@ use cql_schema::{ColumnNumber, Table};
 use cql_types::{CqlType, ListIter, MapIter, Seconds, TupleIter, compare};
 use thiserror::Error;
 
-use crate::collection::assemble_collection;
+use crate::collection::{assemble_collection, is_named_by_key};
 use crate::read::{ColumnSet, Operator, RowName};
 use crate::row::{ColumnRef, RowRef};
 
@@ -104,6 +104,28 @@ impl Condition {
 }
 
 impl ColumnCondition {
+    /// Whether it may be about one element, depending on the type of its column.
+    #[inline]
+    pub(super) const fn has_key(&self) -> bool {
+        self.part.is_some()
+            || matches!(
+                self.test,
+                ValueTest::Contains(_) | ValueTest::ContainsKey(_)
+            )
+    }
+
+    /// The path of the element that decides it in a column of this type, if one does.
+    pub(super) fn element(&self, ty: &CqlType) -> Option<&[u8]> {
+        match (ty, &self.part, &self.test) {
+            (CqlType::Map { .. }, Some(key), _)
+            | (CqlType::Map { .. }, None, ValueTest::ContainsKey(key))
+            | (CqlType::Set { .. }, None, ValueTest::Contains(key)) => {
+                is_named_by_key(ty).then_some(&**key)
+            }
+            _ => None,
+        }
+    }
+
     fn holds(
         &self,
         table: &Table,

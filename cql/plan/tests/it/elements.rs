@@ -204,3 +204,45 @@ fn a_transaction_reads_the_elements_that_its_references_name() {
         assert_eq!(is_short, is_narrow, "{test}");
     }
 }
+
+#[test]
+fn the_element_test_of_a_conditional_update_decides_as_its_whole_read_does() {
+    let (mut session, store) = long_collections();
+    for (change, condition, is_narrow) in [
+        ("v = 1", "m[7] = 7", true),
+        ("m[7] = 1", "m[7] = null", true),
+        ("m[9] = 1", "m[8] > 8 AND v = null", true),
+        ("v = 1", "m[100] IN (1, null)", true),
+        ("v = 1", "m CONTAINS KEY 11", true),
+        ("v = 1", "s CONTAINS 'e007' AND z[8] = 80", true),
+        ("v = 1", "m CONTAINS 7", false),
+        ("v = 1", "m[7] = 7 AND m != null", false),
+        ("m = {1: 1}", "m[7] = 7", false),
+    ] {
+        for row in 1..=5 {
+            let text = format!("UPDATE t SET {change} WHERE k = 1 AND c = {row} IF {condition}");
+            let PreparedKind::Write(plan) = session.prepare(&text).kind else {
+                panic!("{text} is no write")
+            };
+            let bound = plan.bind_conditional(&Values(&[]), &CONTEXT).unwrap();
+            let (table, update) = (&*bound.table, &bound.update);
+            let test = update.element_test(table);
+            assert_eq!(test.is_some(), is_narrow, "{text}");
+            let Some(test) = test else { continue };
+            let (few, all) = (
+                read(&store, table, &test.read),
+                read(&store, table, &update.read),
+            );
+            assert!(few.byte_count() < FEW_BYTES, "{text}");
+            let expected = update.evaluate(table, all, WriteTime(100)).unwrap();
+            assert_eq!(test.holds(table, &few), expected.1.is_some(), "{text}");
+            if expected.1.is_some() {
+                assert_eq!(
+                    update.evaluate(table, few, WriteTime(100)),
+                    Ok(expected),
+                    "{text}"
+                );
+            }
+        }
+    }
+}

@@ -42,6 +42,8 @@ pub enum Operation {
         proposer: ProposerId,
         /// The rows to report, within [`ConditionalUpdate::SHORT_READ_BYTES`].
         read: Option<Arc<ReadCommand>>,
+        /// If this [test](ConditionalUpdate::element_test) holds, its rows are reported instead. Release 0.5 lacks it.
+        element_test: Option<Arc<ConditionalUpdate>>,
     },
     /// Accepts a Paxos proposal.
     Propose(Proposal),
@@ -128,6 +130,16 @@ impl Operation {
             Self::Propose(_) => None,
             Self::Conditional(update) => Some(cdc::widen(table, update)),
             Self::Increment(update) => Some(Cow::Owned(update.read(table, now))),
+        }
+    }
+
+    /// The test whose rows replace those of [`Operation::read`] if it holds.
+    #[inline]
+    pub(crate) fn element_test(&self, table: &Table) -> Option<Arc<ConditionalUpdate>> {
+        match self {
+            Self::Prepare { element_test, .. } => element_test.clone(),
+            Self::Conditional(update) => update.element_test(table),
+            Self::Propose(_) | Self::Increment(_) => None,
         }
     }
 

@@ -181,6 +181,7 @@ impl Deleter<'_> {
                 ballot: None,
                 proposer: ProposerId(0),
                 read: None,
+                element_test: None,
             },
         });
         let deadline = Deadline::after(PAXOS_STATE_TIMEOUT);

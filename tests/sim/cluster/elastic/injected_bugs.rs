@@ -142,6 +142,7 @@ fn a_former_replica_calls_an_update_stale() {
                     ballot: None,
                     proposer: ProposerId(0),
                     read: None,
+                    element_test: None,
                 },
             });
             move_tablet(0, from, others[0]).await;

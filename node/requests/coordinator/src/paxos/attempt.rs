@@ -9,6 +9,7 @@ use cql_mutation::{
     ReadResult,
 };
 use cql_types::{Consistency, HostId};
+use node_cluster::ClusterFeature;
 use node_env::injected_bug;
 use node_paxos::{Ballot, Next, Proposal, Proposer, Summary, Value, state_row};
 use node_replica::{
@@ -95,6 +96,7 @@ impl Attempt<'_> {
             ballot: Some(ballot),
             proposer: paxos.proposer_id(),
             read: short_read,
+            element_test: self.element_test(goal),
         };
         let promises = acceptors.round(paxos, prepare).await?;
         let summary = promises.summary();
@@ -142,6 +144,18 @@ impl Attempt<'_> {
             Next::Clear => self.propose(None).await.map(|()| Progress::Again),
             Next::Applied(_) | Next::Unknown => Ok(Progress::Unknown),
         }
+    }
+
+    /// The test by which acceptors report fewer elements for a write. Equal rows pass or fail it alike, so the rows of
+    /// the promises are whole if a condition fails.
+    #[inline]
+    fn element_test(&self, goal: Goal<'_>) -> Option<Arc<ConditionalUpdate>> {
+        let (Goal::Write(conditional), acceptors) = (goal, self.acceptors) else {
+            return None;
+        };
+        let test = conditional.element_test(&acceptors.partition.table)?;
+        let is_short = test.encoded_len() as u64 <= ConditionalUpdate::SHORT_READ_BYTES;
+        (is_short && acceptors.state.feature_enabled(ClusterFeature::DataFormat6)).then_some(test)
     }
 
     /// Sends an earlier commit, which `holders` have, to the replicas that may lack it.

@@ -180,6 +180,7 @@ impl Paxos {
             ballot: None,
             proposer: self.proposer_id(),
             read,
+            element_test: None,
         };
         // A transaction knows how to go on after each kind of failure, or which error to report.
         let promises = acceptors.round(self, peek).await.ok();

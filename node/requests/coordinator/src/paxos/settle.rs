@@ -243,6 +243,7 @@ impl Paxos {
             ballot: None,
             proposer: self.proposer_id(),
             read: None,
+            element_test: None,
         };
         let peek = Arc::new(Update {
             table,

@@ -201,6 +201,7 @@ mod tests {
             ballot,
             proposer,
             read: Some(Arc::new(read.clone())),
+            element_test: None,
         };
         let pairs = [
             (
@@ -282,6 +283,21 @@ mod tests {
             )
             .unwrap();
         }
+    }
+
+    #[test]
+    fn the_element_test_of_a_prepare_comes_back() {
+        let mut updates = examples().into_iter().map(|(update, _)| update);
+        let (mut prepare, conditional) = (updates.nth(1).unwrap(), updates.nth(1).unwrap());
+        let (Operation::Prepare { element_test, .. }, Operation::Conditional(test)) =
+            (&mut prepare.operation, conditional.operation)
+        else {
+            panic!("the examples have another order")
+        };
+        *element_test = Some(test);
+        let (verb, request) = encode(&prepare, FENCE);
+        let decoded = decode(verb.number, &request.into()).unwrap();
+        assert_eq!(decoded.operation, prepare.operation);
     }
 
     #[test]

@@ -25,6 +25,9 @@ pub(crate) const VERBS: [&Verb; 5] = [
     &verb::COUNTER_UPDATE,
 ];
 
+/// Begins the element test of a prepare request. No read command has this format.
+const ELEMENT_TEST: u8 = 0;
+
 /// An update as it arrives, before its table is looked up.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct UpdateRequest {
@@ -54,9 +57,16 @@ pub fn encode(update: &Update, fence: Fence) -> (&'static Verb, Vec<u8>) {
             ballot,
             proposer,
             read,
+            element_test,
         } => {
             put_ballot(ballot.unwrap_or(Ballot::NONE), &mut out);
             out.extend(proposer.0.to_le_bytes());
+            if let Some(test) = element_test {
+                let mut bytes = Vec::new();
+                test.encode(&mut bytes);
+                out.push(ELEMENT_TEST);
+                put_bytes(&bytes, &mut out);
+            }
             read.iter().for_each(|read| read.encode(&mut out));
             if ballot.is_some() {
                 &verb::PAXOS_PREPARE
@@ -126,6 +136,13 @@ pub(crate) fn decode(verb: u16, body: &Bytes) -> Result<UpdateRequest, MessageEr
         }))
     } else {
         let (ballot, proposer) = (take_ballot(body)?, ProposerId(body.try_get_u16_le()?));
+        let mut element_test = None;
+        if body.first() == Some(&ELEMENT_TEST) {
+            body.advance(1);
+            let test = ConditionalUpdate::decode(&take_bytes(body)?)?;
+            check_read(&test.read)?;
+            element_test = Some(Arc::new(test));
+        }
         let read = (!body.is_empty())
             .then(|| ReadCommand::decode(body))
             .transpose()?;
@@ -134,6 +151,7 @@ pub(crate) fn decode(verb: u16, body: &Bytes) -> Result<UpdateRequest, MessageEr
             ballot: (verb == verb::PAXOS_PREPARE.number).then_some(ballot),
             proposer,
             read: read.map(Arc::new),
+            element_test,
         }
     };
     let fence = Fence {

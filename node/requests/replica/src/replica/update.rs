@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::{
-    CounterWriter, Mutation, PageLimit, PartitionUpdate, Partitions, ReadCommand, ReadResult,
+    ConditionalUpdate, CounterWriter, Mutation, PageLimit, PartitionUpdate, Partitions,
+    ReadCommand, ReadResult,
 };
 use cql_schema::Table;
 use cql_types::{Consistency, PartitionKey, Seconds, Space, Token};
@@ -86,19 +87,26 @@ impl Replica {
         };
         let (range, now) = (SpaceRange::whole(place.space), self.clock.expiry_seconds());
         let (mut found, mut depends_on) = (Found::default(), LogPosition::NONE);
-        if let Some(command) = update.operation.read(&update.table, now) {
-            let token = command
-                .only_slice()
-                .and_then(|(key, _)| (*key == update.key).then_some(update.token));
-            let read = self
-                .store
-                .try_read_inline(&update.table, &command, token, &[range]);
-            let output = match read.transpose() {
-                None => return Ok(None),
-                Some(Err(error)) if error.is_would_block() => return Ok(None),
-                Some(output) => output,
-            };
-            (found.rows, depends_on) = complete_rows(output, &command)?;
+        if let Some(whole) = update.operation.read(&update.table, now) {
+            let mut test = update.operation.element_test(&update.table);
+            loop {
+                let command = test.as_ref().map_or(&*whole, |test| &test.read);
+                let token = command
+                    .only_slice()
+                    .and_then(|(key, _)| (*key == update.key).then_some(update.token));
+                let read = self
+                    .store
+                    .try_read_inline(&update.table, command, token, &[range]);
+                let output = match read.transpose() {
+                    None => return Ok(None),
+                    Some(Err(error)) if error.is_would_block() => return Ok(None),
+                    Some(output) => output,
+                };
+                (found.rows, depends_on) = complete_rows(output, command)?;
+                if is_last_read(test.take(), &update.table, found.rows.as_ref()) {
+                    break;
+                }
+            }
         }
         if let Some(proposer) = update.operation.state_reader() {
             let state =
@@ -248,13 +256,18 @@ impl Replica {
             }
         };
         let (state, state_position) = read_state().await?;
-        let Some(command) = update.operation.read(&update.table, now) else {
+        let Some(whole) = update.operation.read(&update.table, now) else {
             return Ok(Some((Found { state, rows: None }, state_position)));
         };
-        let (rows, position) = complete_rows(
-            self.read_space(&update.table, &command, range).await,
-            &command,
-        )?;
+        let mut test = update.operation.element_test(&update.table);
+        let (rows, position) = loop {
+            let command = test.as_ref().map_or(&*whole, |test| &test.read);
+            let output = self.read_space(&update.table, command, range).await;
+            let (rows, position) = complete_rows(output, command)?;
+            if is_last_read(test.take(), &update.table, rows.as_ref()) {
+                break (rows, position);
+            }
+        };
         let is_consistent = read_state().await?.0.committed == state.committed;
         Ok(is_consistent.then_some((Found { state, rows }, position.max(state_position))))
     }
@@ -509,6 +522,16 @@ fn parse_state(rows: &ReadResult, proposer: ProposerId) -> Result<AcceptorState,
         Some(row) => Ok(state_row::parse(row, proposer)?),
         None => Ok(AcceptorState::default()),
     }
+}
+
+/// Whether an operation keeps the rows that it has just read: they are not those of an element test, or that holds.
+#[inline]
+fn is_last_read(
+    test: Option<Arc<ConditionalUpdate>>,
+    table: &Table,
+    rows: Option<&ReadResult>,
+) -> bool {
+    test.is_none_or(|test| rows.is_some_and(|rows| test.holds(table, rows)))
 }
 
 /// The rows, unless they end before their page does for any other limit than that of rows.

@@ -1,13 +1,15 @@
 //! A leader's reads of the applied rows: at once if they are short, and otherwise beside its other work.
 
 use std::rc::Rc;
+use std::sync::Arc;
 
-use cql_mutation::{PageLimit, ReadCommand, ReadResult};
+use cql_mutation::{ConditionalUpdate, PageLimit, ReadCommand, ReadResult};
 use node_raft::GroupId;
 use node_replica::{FetchError, Replica, WriteCause, WriteError};
 
 use crate::context::{Completed, CompletedRead, Context};
 use crate::handle::Request;
+use crate::operation::Operation;
 use crate::transaction::step::READ_BYTES_MAX;
 
 /// Whether the rows end only where the command wants them to.
@@ -17,12 +19,34 @@ pub(super) fn is_complete(rows: &ReadResult, command: &ReadCommand) -> bool {
     has_all && rows.byte_count() as u64 <= command.page.bytes
 }
 
+/// The test of a conditional update whose rows replace those of its `command` if it holds.
+#[inline]
+fn element_test(request: &Request, command: &ReadCommand) -> Option<Arc<ConditionalUpdate>> {
+    let Operation::Conditional(conditional) = &*request.operation else {
+        return None;
+    };
+    let mut test = conditional.element_test(&request.table)?;
+    Arc::make_mut(&mut test).read.now = command.now;
+    Some(test)
+}
+
 /// The rows, if they can be had without waiting.
 pub(super) fn read_now(
     request: &Request,
     command: &ReadCommand,
     cx: &Context,
 ) -> Option<ReadResult> {
+    if let Some(test) = element_test(request, command) {
+        let rows = read_short(request, &test.read, cx)?;
+        if test.holds(&request.table, &rows) {
+            return Some(rows);
+        }
+    }
+    read_short(request, command, cx)
+}
+
+#[inline]
+fn read_short(request: &Request, command: &ReadCommand, cx: &Context) -> Option<ReadResult> {
     let found = (cx.replica).read_now(&request.table, command, cx.state.tablets.moves());
     // An error comes again in the long read, unless it was that of the short limit.
     let rows = found.ok()??.result;
@@ -63,6 +87,15 @@ async fn read_all(
     let too_large = || WriteError::Rejected(WriteCause::ConditionTooLarge(max));
     let (mut results, mut bytes_left) = (Vec::new(), max);
     for mut command in commands {
+        // An error comes again in the read of all elements, unless it was that of the short limit.
+        if let Some(test) = element_test(request, &command)
+            && let Ok(output) = replica.read(&request.table, &test.read, moves).await
+            && is_complete(&output.result, &test.read)
+            && test.holds(&request.table, &output.result)
+        {
+            results.push(output.result);
+            continue;
+        }
         command.page = PageLimit {
             bytes: bytes_left.max(1),
             row_bytes: max,
