@@ -124,7 +124,8 @@ impl ConditionalUpdate {
 
     #[inline(never)]
     fn build_element_test(&self, table: &Table) -> Option<Arc<Self>> {
-        if table.options.cdc.has_images() || self.write_bytes() as u64 > Self::SHORT_READ_BYTES {
+        let shows_rows = self.returns_rows || table.options.cdc.has_images();
+        if shows_rows || self.write_bytes() as u64 > Self::SHORT_READ_BYTES {
             return None;
         }
         let mut columns = self.touched_elements(table)?;

@@ -228,6 +228,9 @@ fn the_element_test_of_a_conditional_update_decides_as_its_whole_read_does() {
             let (table, update) = (&*bound.table, &bound.update);
             let test = update.element_test(table);
             assert_eq!(test.is_some(), is_narrow, "{text}");
+            let mut returning = update.clone();
+            returning.returns_rows = true;
+            assert!(returning.element_test(table).is_none(), "{text}");
             let Some(test) = test else { continue };
             let (few, all) = (
                 read(&store, table, &test.read),
