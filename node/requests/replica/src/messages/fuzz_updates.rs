@@ -69,6 +69,11 @@ pub fn updates(bytes: &Bytes) {
         .operation
         .read(&TABLE, Seconds(5))
         .map(|_| rows.unwrap_or_default());
+    if let Some(test) = request.operation.element_test(&TABLE)
+        && let Some(rows) = &rows
+    {
+        std::hint::black_box(test.holds(&TABLE, rows));
+    }
     let replica = ReplicaContext {
         may_omit_ballot: &|_| true,
         writer: CounterWriter {
@@ -197,18 +202,21 @@ mod tests {
             accepted: Some(proposal.clone()),
             ..AcceptorState::default()
         };
-        let prepare = |ballot| Operation::Prepare {
+        let prepare = |ballot, element_test| Operation::Prepare {
             ballot,
             proposer,
             read: Some(Arc::new(read.clone())),
-            element_test: None,
+            element_test,
         };
         let pairs = [
             (
-                prepare(None),
+                prepare(None, None),
                 Updated::Vote(Vote::Promised(state, Some(rows.clone()))),
             ),
-            (prepare(Some(ballot)), Updated::Vote(Vote::Rejected(ballot))),
+            (
+                prepare(Some(ballot), None),
+                Updated::Vote(Vote::Rejected(ballot)),
+            ),
             (Operation::Propose(proposal), Updated::Vote(Vote::Accepted)),
             (
                 Operation::Conditional(Arc::clone(&conditional)),
@@ -221,7 +229,7 @@ mod tests {
                 })),
             ),
             (
-                Operation::Conditional(conditional),
+                Operation::Conditional(Arc::clone(&conditional)),
                 Updated::Conditional(Some(ConditionalResult::NotApplied(rows))),
             ),
             (
@@ -231,6 +239,10 @@ mod tests {
                     element(3),
                 ))),
                 Updated::Totals(element(3)),
+            ),
+            (
+                prepare(Some(ballot), Some(conditional)),
+                Updated::Vote(Vote::Rejected(ballot)),
             ),
         ];
         let update = |operation| Update {
@@ -286,21 +298,6 @@ mod tests {
     }
 
     #[test]
-    fn the_element_test_of_a_prepare_comes_back() {
-        let mut updates = examples().into_iter().map(|(update, _)| update);
-        let (mut prepare, conditional) = (updates.nth(1).unwrap(), updates.nth(1).unwrap());
-        let (Operation::Prepare { element_test, .. }, Operation::Conditional(test)) =
-            (&mut prepare.operation, conditional.operation)
-        else {
-            panic!("the examples have another order")
-        };
-        *element_test = Some(test);
-        let (verb, request) = encode(&prepare, FENCE);
-        let decoded = decode(verb.number, &request.into()).unwrap();
-        assert_eq!(decoded.operation, prepare.operation);
-    }
-
-    #[test]
     fn damaged_updates_do_no_harm() {
         let (mut rng, mut refused) = (SeededRng::new(1), 0);
         for (update, response) in examples() {
@@ -317,6 +314,6 @@ mod tests {
                 );
             }
         }
-        assert!((1_000..13_000).contains(&refused), "{refused}");
+        assert!((1_000..15_000).contains(&refused), "{refused}");
     }
 }
