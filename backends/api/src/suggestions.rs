@@ -1,8 +1,11 @@
 //! The key ranges in which reads have passed many dead entries, for the engines of this workspace. It is not a stable API.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use parking_lot::Mutex;
+
+use crate::Direction;
 
 /// An engine remembers so many ranges. Reads name a forgotten one again.
 const RANGES_MAX: usize = 64;
@@ -12,6 +15,13 @@ const DELETES_MIN: u64 = 1_024;
 
 /// A nonblocking scan gives up when it has passed so many more deletes than live entries, which takes about a millisecond.
 const NONBLOCKING_SURPLUS_MAX: u64 = 8_192;
+
+/// A scan tries to skip after so many adjacent deletes, which cost about as much as a seek.
+const DELETES_PER_SKIP: u64 = 32;
+
+/// The most memory of one [`DeletedRanges`], and about what a range takes beside its keys.
+const DELETED_BYTES_MAX: usize = 256 << 10;
+const DELETED_RANGE_BYTES: usize = 128;
 
 /// A key range whose merge would make reads cheaper.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +60,50 @@ impl Suggestions {
     }
 }
 
+/// The key ranges in which scans have found nothing but deletes. It belongs to one immutable set of files, so no write
+/// can outdate it.
+#[derive(Debug, Default)]
+pub struct DeletedRanges(Mutex<KnownRanges>);
+
+#[derive(Debug, Default)]
+struct KnownRanges {
+    /// Disjoint, by their first keys. Each has its last key and about its number of deletes.
+    by_first: BTreeMap<Vec<u8>, (Vec<u8>, u64)>,
+    bytes: usize,
+}
+
+impl DeletedRanges {
+    /// Extends a range of deletes by the known ones that it overlaps, and remembers it in their place. Returns its first
+    /// key, its last key and about its number of deletes.
+    fn unite(&self, first: &[u8], last: &[u8], mut deletes: u64) -> (Vec<u8>, Vec<u8>, u64) {
+        let bytes_of = |first: &[u8], last: &[u8]| DELETED_RANGE_BYTES + first.len() + last.len();
+        let (mut first, mut last) = (first.to_vec(), last.to_vec());
+        let mut known = self.0.lock();
+        loop {
+            let nearest = known.by_first.range::<Vec<u8>, _>(..=&last).next_back();
+            let overlapping = nearest.filter(|(_, (end, _))| *end >= first);
+            let start = overlapping.map(|(start, _)| start.clone());
+            let removed = start.and_then(|start| known.by_first.remove_entry(&start));
+            let Some((start, (end, count))) = removed else {
+                break;
+            };
+            known.bytes -= bytes_of(&start, &end);
+            first = first.min(start);
+            last = last.max(end);
+            deletes = deletes.max(count);
+        }
+        let bytes = bytes_of(&first, &last);
+        if known.bytes + bytes > DELETED_BYTES_MAX {
+            *known = KnownRanges::default();
+        }
+        known.bytes += bytes;
+        known
+            .by_first
+            .insert(first.clone(), (last.clone(), deletes));
+        (first, last, deletes)
+    }
+}
+
 /// Finds the stretches of one scan in which deletes outnumber live entries. Keys may ascend or descend.
 #[derive(Debug, Default)]
 pub struct DeleteCounter {
@@ -58,6 +112,11 @@ pub struct DeleteCounter {
     deletes: u64,
     first: Vec<u8>,
     last: Vec<u8>,
+    /// The deletes since the last live entry, and the first of them.
+    adjacent: u64,
+    first_adjacent: Vec<u8>,
+    /// How many of those it has passed since it last tried to skip.
+    since_skip: u64,
 }
 
 impl DeleteCounter {
@@ -74,14 +133,46 @@ impl DeleteCounter {
         if self.surplus == 0 {
             key.clone_into(&mut self.first);
         }
+        if self.adjacent == 0 {
+            key.clone_into(&mut self.first_adjacent);
+        }
         key.clone_into(&mut self.last);
+        (self.adjacent, self.since_skip) = (self.adjacent + 1, self.since_skip + 1);
         (self.surplus, self.deletes) = (self.surplus + 1, self.deletes + 1);
         self.surplus > NONBLOCKING_SURPLUS_MAX
+    }
+
+    /// Whether the scan has passed enough adjacent deletes to call [`Self::skip`].
+    #[inline]
+    #[must_use]
+    pub const fn may_skip(&self) -> bool {
+        self.since_skip >= DELETES_PER_SKIP
+    }
+
+    /// Adds the adjacent deletes to `known`. If that has more of them, it returns the last one in the direction of the
+    /// scan, which must go on behind it.
+    #[cold]
+    pub fn skip(&mut self, known: &DeletedRanges, direction: Direction) -> Option<&[u8]> {
+        self.since_skip = 0;
+        let (one, other) = (&self.first_adjacent, &self.last);
+        let (first, last, deletes) = known.unite(one.min(other), one.max(other), self.adjacent);
+        let farthest = match direction {
+            Direction::Forward => last,
+            Direction::Reverse => first,
+        };
+        if farthest == self.last {
+            return None;
+        }
+        // Skipped deletes count towards a merge too, since the first scan of other files passes them again.
+        self.deletes += deletes - self.adjacent;
+        (self.adjacent, self.last) = (deletes, farthest);
+        Some(&self.last)
     }
 
     /// Counts a live entry within a stretch.
     #[inline(never)]
     pub fn count_live(&mut self, suggestions: &Suggestions) {
+        (self.adjacent, self.since_skip) = (0, 0);
         self.surplus = self.surplus.saturating_sub(1);
         if self.surplus == 0 {
             self.end_stretch(suggestions);
@@ -115,6 +206,56 @@ mod tests {
         let (keys, passed) = (vec![1]..vec![7], 30);
         assert!(all.contains(&Suggestion { keys, passed }));
         assert_eq!(all.len(), RANGES_MAX);
+    }
+
+    /// Scans 6,000 keys that are all deleted but every thousandth. Returns the live ones and how many keys it has visited.
+    fn scan(known: &DeletedRanges, direction: Direction) -> (Vec<u16>, usize) {
+        let (suggestions, mut counter) = (Suggestions::default(), DeleteCounter::default());
+        let mut keys = Vec::from_iter(0..6_000_u16);
+        if direction == Direction::Reverse {
+            keys.reverse();
+        }
+        let (mut keys, mut live, mut visited) = (keys.into_iter(), Vec::new(), 0);
+        while let Some(key) = keys.next() {
+            visited += 1;
+            if key.is_multiple_of(1_000) {
+                counter.count_live(&suggestions);
+                live.push(key);
+                continue;
+            }
+            counter.count_delete(&key.to_be_bytes());
+            if counter.may_skip()
+                && let Some(last) = counter.skip(known, direction)
+            {
+                assert!(keys.any(|key| key.to_be_bytes()[..] == *last));
+            }
+        }
+        counter.end_stretch(&suggestions);
+        let passed = suggestions.take(|_| true).first().map(|it| it.passed);
+        assert!(passed > Some(5_900), "{passed:?}");
+        live.sort_unstable();
+        (live, visited)
+    }
+
+    #[test]
+    fn adjacent_deletes_are_visited_once_and_still_suggested() {
+        let known = DeletedRanges::default();
+        let (live, visited) = scan(&known, Direction::Forward);
+        assert_eq!((live.len(), visited), (6, 6_000));
+        for direction in [Direction::Forward, Direction::Reverse] {
+            let (found, visited) = scan(&known, direction);
+            assert_eq!(found, live);
+            assert!(visited < 6 * 65, "{visited}");
+        }
+    }
+
+    #[test]
+    fn the_memory_of_deleted_ranges_is_bounded() {
+        let known = DeletedRanges::default();
+        for key in (0..10_000_u16).map(u16::to_be_bytes) {
+            known.unite(&key, &key, 1);
+        }
+        assert!(known.0.lock().by_first.len() <= DELETED_BYTES_MAX / DELETED_RANGE_BYTES);
     }
 
     #[test]

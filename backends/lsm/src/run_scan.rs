@@ -46,6 +46,15 @@ impl Bounds {
         }
     }
 
+    /// Leaves out all keys that the scan comes to up to `key`, and that one.
+    pub(crate) fn skip_through(&mut self, key: &[u8]) {
+        let bound = Bound::Excluded(UserKey::new(key));
+        match self.direction {
+            Direction::Forward => self.start = bound,
+            Direction::Reverse => self.end = bound,
+        }
+    }
+
     /// Of the losses that the range touches, the one that a scan comes to first.
     pub(crate) fn first_loss(&self, losses: &[Loss]) -> Option<Loss> {
         let [start, end] = [&self.start, &self.end].map(|bound| bound.as_ref().map(|key| &key[..]));

@@ -28,21 +28,7 @@ pub(crate) struct ViewScan {
 
 impl ViewScan {
     pub(crate) fn new(view: Arc<ThreadView>, bounds: Bounds, lost: OnLoss) -> Result<Self, Error> {
-        let count = if bounds.is_empty() {
-            0
-        } else {
-            view.runs().len()
-        };
-        let mut runs = Vec::new();
-        for run in 0..count {
-            let opened = RunScan::open(view.runs(), run, &bounds);
-            if let Some(run) = opened.map_err(|error| view.failed("read a range", error))? {
-                if run.has_long_block() {
-                    release_others(&mut runs, usize::MAX);
-                }
-                runs.push(run);
-            }
-        }
+        let runs = open_runs(&view, &bounds).map_err(|error| view.failed("read a range", error))?;
         let loss = match lost {
             OnLoss::Fails => bounds.first_loss(view.losses()),
             OnLoss::IsAbsent => None,
@@ -82,9 +68,27 @@ impl ViewScan {
         Ok(())
     }
 
+    /// Seeks past the deletes that are known to follow the taken one.
+    #[cold]
+    fn skip_deletes(&mut self) -> lsm_tree::Result<()> {
+        // A scan that has failed stays at its end.
+        if !self.runs.is_empty()
+            && let Some(last) = self.deletes.skip(&self.view.deleted, self.bounds.direction)
+        {
+            self.bounds.skip_through(last);
+            self.runs.clear();
+            self.taken = None;
+            self.runs = open_runs(&self.view, &self.bounds)?;
+        }
+        Ok(())
+    }
+
     /// Takes the newest version of the nearest key, and passes by the older ones.
     #[inline]
     fn take_nearest(&mut self) -> lsm_tree::Result<()> {
+        if self.deletes.may_skip() {
+            self.skip_deletes()?;
+        }
         if let Some(taken) = self.taken.take() {
             self.advance(taken)?;
         }
@@ -151,6 +155,23 @@ impl ViewScan {
         }
         stepped.map(|()| self.runs.get(self.taken?))
     }
+}
+
+/// The runs that have entries within the bounds, the newest first.
+fn open_runs(view: &ThreadView, bounds: &Bounds) -> lsm_tree::Result<Vec<RunScan>> {
+    let mut runs = Vec::new();
+    if bounds.is_empty() {
+        return Ok(runs);
+    }
+    for run in 0..view.runs().len() {
+        if let Some(run) = RunScan::open(view.runs(), run, bounds)? {
+            if run.has_long_block() {
+                release_others(&mut runs, usize::MAX);
+            }
+            runs.push(run);
+        }
+    }
+    Ok(runs)
 }
 
 /// Frees the long blocks of all runs but one.

@@ -5,7 +5,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use backend::suggestions::Suggestions;
+use backend::suggestions::{DeletedRanges, Suggestions};
 use backend::{Bytes, Error, FilterMemory, ReadOptions};
 use lsm_tree::table::filter::standard_bloom::Builder as BloomBuilder;
 use lsm_tree::{AbstractTree, AnyTree, InternalValue, SeqNo, Table};
@@ -41,6 +41,8 @@ pub(crate) struct View {
     /// Set by whoever meets a damaged block.
     damaged: Arc<AtomicBool>,
     pub(crate) suggestions: Arc<Suggestions>,
+    /// What scans have found in these tables.
+    pub(crate) deleted: Arc<DeletedRanges>,
     _directory: Arc<dyn Send + Sync>,
 }
 
@@ -106,6 +108,7 @@ impl View {
             losses: losses.list(),
             damaged: losses.damaged.clone(),
             suggestions: Arc::clone(suggestions),
+            deleted: Arc::default(),
             _directory: directory,
         }
         .with_filter_limit(filter_limit_bytes)

@@ -58,10 +58,10 @@ pub(crate) fn open(
         // It only takes room, and the next new manifest replaces it.
         file_system.remove(&directory.join(NEW_MANIFEST)).ok();
     }
-    let view = View {
-        version: Arc::new(crate::salvage::with_filters(version, &files, &names)),
-        context: Context::new(hooks.clone(), lock),
-    };
+    let view = View::new(
+        Arc::new(crate::salvage::with_filters(version, &files, &names)),
+        Context::new(hooks.clone(), lock),
+    );
     let state = State::new(hooks, sizes, files, manifest, view);
     state.remove_unused_files();
     if names.iter().any(|name| name == file_names::ACCEPT_LOSSES) {

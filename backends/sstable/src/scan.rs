@@ -89,7 +89,7 @@ impl MergingScan {
         found
     }
 
-    /// Counts the delete that the scan is on. A shard cannot serve others while its scan passes deletes.
+    /// Counts the delete that the scan is on, and seeks past those that are known to follow. A shard cannot serve others while its scan passes deletes.
     #[inline(never)]
     fn pass_delete(&mut self) -> Result<(), Error> {
         let mut deletes = std::mem::take(&mut self.deletes);
@@ -97,6 +97,17 @@ impl MergingScan {
         self.deletes = deletes;
         if is_long && self.options.nonblocking {
             return Err(Error::would_block());
+        }
+        // A scan that leaves SSTables out does not see the keys that others do.
+        if self.deletes.may_skip()
+            && self.bounds.sequence_min == 0
+            && let Some(last) = self
+                .deletes
+                .skip(&self.view.0.deleted, self.bounds.direction)
+        {
+            self.bounds.skip_through(last);
+            self.end();
+            self.is_done = self.bounds.is_empty();
         }
         Ok(())
     }

@@ -174,7 +174,9 @@ impl Snapshot for ViewSnapshot {
     }
 
     fn may_have_lost(&self, key: &[u8]) -> Option<bool> {
-        let View { version, context } = &self.view().ok()?.0;
+        let View {
+            version, context, ..
+        } = &self.view().ok()?.0;
         let mut losses = version.losses().iter();
         Some(losses.any(|loss| loss.may_have(key, context.hooks.extractor)))
     }

@@ -105,10 +105,7 @@ impl State {
             sizes,
             files,
             long_blocks: Mutex::new(()),
-            published: Published::new(Some(View {
-                version: Arc::new(version.clone()),
-                context: view.context,
-            })),
+            published: Published::new(Some(View::new(Arc::new(version.clone()), view.context))),
             is_manifest_settled: AtomicBool::new(manifest.is_settled()),
             manifest: Mutex::new(manifest),
             is_rollover_due: AtomicBool::new(false),

@@ -4,7 +4,7 @@ use std::any::Any;
 use std::ops::Range;
 use std::sync::Arc;
 
-use backend::suggestions::Suggestions;
+use backend::suggestions::{DeletedRanges, Suggestions};
 use backend::{Error, MergeOperator};
 
 use crate::hooks::Hooks;
@@ -42,14 +42,21 @@ impl Context {
 pub(crate) struct View {
     pub(crate) version: Arc<Version>,
     pub(crate) context: Arc<Context>,
+    /// What scans have found in this version.
+    pub(crate) deleted: Arc<DeletedRanges>,
 }
 
 impl View {
-    pub(crate) fn with_version(&self, version: Version) -> Self {
+    pub(crate) fn new(version: Arc<Version>, context: Arc<Context>) -> Self {
         Self {
-            version: Arc::new(version),
-            context: Arc::clone(&self.context),
+            version,
+            context,
+            deleted: Arc::default(),
         }
+    }
+
+    pub(crate) fn with_version(&self, version: Version) -> Self {
+        Self::new(Arc::new(version), Arc::clone(&self.context))
     }
 }
 

@@ -68,6 +68,17 @@ impl Bounds {
         self.end().is_none_or(|end| key < end)
     }
 
+    /// Leaves out all keys that the scan comes to up to `key`, and that one.
+    pub(super) fn skip_through(&mut self, key: &[u8]) {
+        match self.direction {
+            Direction::Forward => {
+                self.start = Key::from_slice(key);
+                self.start.push(0);
+            }
+            Direction::Reverse => self.end = Some(Key::from_slice(key)),
+        }
+    }
+
     /// Cuts the bounds short at the first lost keys that the scan would come to.
     pub(super) fn stop_at_first<'a>(
         &mut self,

@@ -268,10 +268,8 @@ impl Import for SstableImport {
     }
 
     fn snapshot(&self) -> Result<Arc<dyn Snapshot>, Error> {
-        let view = View {
-            version: self.complete.clone().ok_or(Error::IngestFailed)?,
-            context: self.state.context()?,
-        };
+        let version = self.complete.clone().ok_or(Error::IngestFailed)?;
+        let view = View::new(version, self.state.context()?);
         Ok(ThreadSnapshots::new(Some(view)).blocking)
     }
 

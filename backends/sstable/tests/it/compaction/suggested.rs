@@ -34,8 +34,10 @@ fn a_scan_has_only_the_deletes_that_it_has_passed_merged() {
 
 #[test]
 fn a_nonblocking_scan_leaves_very_many_deletes_to_another_thread() {
-    let rig = with_deletes();
+    let mut rig = with_deletes();
     rig.check();
+    // No scan of the new version has passed the deletes yet.
+    rig.write(Write::Put, &rows(1, 0, [DELETES + 4_000]));
     let options = ReadOptions {
         nonblocking: true,
         bypass_cache: false,

@@ -1,8 +1,10 @@
 //! Reads pass by what deletions shadow, and give the rows of a model all the same.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::ops::{Bound, Range};
+use std::sync::Arc;
 
+use backend::{Direction, KeepAll, OpenOptions, ReadOptions, Snapshot};
 use cql_mutation::{
     ClusteringKey, Deletion, Mutation, Order, PageLimit, PartitionUpdate, Partitions,
     RangeTombstone, ReadCommand, RowBuilder, reconcile,
@@ -102,6 +104,61 @@ fn shadowed_rows_are_passed_once_at_most(
         assert_eq!(rows, [7]);
         assert!(again < 50, "{again}");
     });
+}
+
+/// The keys that an engine has in a range, ascending.
+fn stored_keys(snapshot: &dyn Snapshot, keys: Range<u16>, direction: Direction) -> Vec<u16> {
+    let (start, end) = (keys.start.to_be_bytes(), keys.end.to_be_bytes());
+    let (start, end) = (Bound::Included(&start[..]), Bound::Excluded(&end[..]));
+    let (mut scan, mut found) = (snapshot.scan(start, end, direction).unwrap(), Vec::new());
+    while let Some((key, _)) = scan.next().unwrap() {
+        found.push(u16::from_be_bytes(key[..].try_into().unwrap()));
+    }
+    found.sort_unstable();
+    found
+}
+
+/// Flushes and tombstone GC replace shadowed rows by deletes, which no read counts. A nonblocking scan does: it fails after
+/// 8,192 of them.
+#[rstest]
+fn the_deletes_of_an_engine_are_passed_once_at_most(
+    #[values("sstable", "lsm", "fjall")] engine: &str,
+    #[values(Direction::Forward, Direction::Reverse)] direction: Direction,
+) {
+    const KEYS: u16 = 20_000;
+    let folder = tempfile::tempdir().unwrap();
+    let factory = (backend_engines::engines().into_iter()).find(|it| it.name() == engine);
+    let options = OpenOptions::new(folder.path().join("engine"));
+    let engine = factory.unwrap().open(&options, Arc::new(KeepAll)).unwrap();
+    let put = |keys: Range<u16>| {
+        let mut ingest = engine.ingest().unwrap();
+        keys.for_each(|key| ingest.put(&key.to_be_bytes(), b"v").unwrap());
+        ingest.finish().unwrap();
+    };
+    put(0..KEYS);
+    let (live, mut ingest) = ([3, 10_000, 19_990], engine.ingest().unwrap());
+    for key in (0..KEYS).filter(|key| !live.contains(key)) {
+        ingest.delete(&key.to_be_bytes()).unwrap();
+    }
+    ingest.finish().unwrap();
+    let before = engine.snapshot();
+    // Only the blocks of a scan that is repeated are cached.
+    for _ in 0..30 {
+        assert_eq!(stored_keys(&*before, 0..KEYS, direction), live);
+    }
+    let nonblocking = engine.snapshot_with(ReadOptions {
+        nonblocking: true,
+        bypass_cache: false,
+    });
+    assert_eq!(stored_keys(&*nonblocking, 0..KEYS, direction), live);
+    put(5_000..5_001);
+    for direction in [Direction::Forward, Direction::Reverse] {
+        assert_eq!(stored_keys(&*before, 0..KEYS, direction), live);
+        assert_eq!(stored_keys(&*before, 2_000..12_000, direction), [10_000]);
+        assert!(stored_keys(&*before, 2_000..8_000, direction).is_empty());
+        let found = stored_keys(&*engine.snapshot(), 0..KEYS, direction);
+        assert_eq!(found, [3, 5_000, 10_000, 19_990]);
+    }
 }
 
 #[rstest]
