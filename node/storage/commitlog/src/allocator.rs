@@ -253,7 +253,9 @@ impl SharedLog {
         }
         // A full node needs their space more.
         let is_full = disk.is_some_and(LogDisk::is_full);
-        self.remove_free(if is_full { 0 } else { self.options.spares })
+        // A short log is flushed at four segments, twice its spares. A file is created only when none is free, so keeping
+        // them all does not raise the most that the log takes.
+        self.remove_free(if is_full { 0 } else { 2 * self.options.spares })
     }
 
     /// Shortens a new segment when space is short, down to `length_min`, and borrows for it when there is none.

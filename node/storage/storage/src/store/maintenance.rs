@@ -19,6 +19,13 @@ const SAVE_MAX: Duration = Duration::from_secs(5);
 /// How often a log that is being renewed looks for its new segment.
 const RENEWAL_POLL: Duration = Duration::from_millis(500);
 
+/// A log of so many segments never causes a flush.
+const SHORT_LOG_SEGMENTS: u64 = 4;
+
+/// A longer log causes one when it is so many times the size of its memtable, as after many overwrites. That flush costs far
+/// less than filling new segments with zeros.
+const LOG_TO_MEMTABLE_MAX: u64 = 32;
+
 impl Shard {
     /// Runs after the tasks that were ready with the first writer, so that their frames share a sync. Woken at once, the thread
     /// would preempt the shard on a busy machine, and sync a single frame.
@@ -78,7 +85,7 @@ impl Shard {
         self.log.grew.notified().await;
         self.register_log().await;
         loop {
-            if self.log.used_bytes() > self.log_bytes_max() {
+            if self.is_log_too_long() {
                 self.seal();
             }
             self.log.grew.notified().await;
@@ -157,8 +164,13 @@ impl Shard {
         }
     }
 
-    /// With more log than this the memtable is flushed even if it is small, so that a restart stays quick.
-    fn log_bytes_max(&self) -> u64 {
-        (self.budget.limit_bytes * 2).max(4 * self.node.options.log.segment_bytes)
+    /// Whether the memtable is flushed even if it is small, so that a restart stays quick and segments are recycled.
+    fn is_log_too_long(&self) -> bool {
+        let log_bytes = self.log.used_bytes();
+        // A pending flush is about to shorten the log.
+        let is_mostly_overwritten = self.sealed.borrow().is_empty()
+            && log_bytes / LOG_TO_MEMTABLE_MAX > self.unflushed_bytes();
+        log_bytes > SHORT_LOG_SEGMENTS * self.node.options.log.segment_bytes
+            && (is_mostly_overwritten || log_bytes > self.budget.limit_bytes * 2)
     }
 }

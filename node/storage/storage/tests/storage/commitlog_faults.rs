@@ -312,6 +312,41 @@ fn segments_are_recycled_once_their_rows_are_in_the_engine() {
 }
 
 #[test]
+fn overwrites_go_on_in_recycled_segments() {
+    run(async {
+        let mut world = World::new(9);
+        world.memtable_bytes = 64 << 20;
+        let instance = world.boot(1).await.unwrap();
+        // They fill about 70 segments, and each flush ends before another one is full.
+        for _ in 0..2_000 {
+            write(&instance, 1, 500).await;
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        let counters = instance.shards[0].log_counters();
+        assert!(counters.segments_created.get() <= 12, "{counters:?}");
+        assert!(counters.segments_recycled.get() > 40, "{counters:?}");
+        write(&instance, 2, 500).await;
+        world.cut_power(Some(instance));
+        let instance = world.boot(1).await.unwrap();
+        assert_eq!(keys(&instance).await, [1, 2]);
+    });
+}
+
+#[test]
+fn a_long_log_of_new_rows_causes_no_early_flush() {
+    run(async {
+        let mut world = World::new(9);
+        world.memtable_bytes = 64 << 20;
+        let instance = world.boot(1).await.unwrap();
+        for ck in 0..300 {
+            write(&instance, ck, 500).await;
+        }
+        assert!(segments(&world).len() > 8);
+        assert_eq!(instance.shards[0].counters().seals.get(), 0);
+    });
+}
+
+#[test]
 fn many_waiters_are_woken_by_few_syncs() {
     run(async {
         let mut world = World::new(10);
