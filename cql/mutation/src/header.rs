@@ -72,6 +72,19 @@ impl<'a> PartitionHeader<'a> {
     /// # Errors
     /// [`DecodeError`] says what is wrong.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
+        Self::decode_checking::<true>(bytes)
+    }
+
+    /// As [`PartitionHeader::decode`], but it [trusts](RowRef::trusted) the elements of static collections, as a read does
+    /// those of any stored row. Checking them would cost each read of the partition all of them.
+    ///
+    /// # Errors
+    /// [`DecodeError`] says what is wrong.
+    pub fn decode_for_read(bytes: &'a [u8]) -> Result<Self, DecodeError> {
+        Self::decode_checking::<false>(bytes)
+    }
+
+    fn decode_checking<const ELEMENTS: bool>(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         const WHAT: &str = "a partition header";
         let mut reader = Reader::new(bytes);
         let format = reader.byte().or_truncated(WHAT)?;
@@ -94,7 +107,7 @@ impl<'a> PartitionHeader<'a> {
         };
         let static_row = match flags & FLAG_STATIC {
             0 => None,
-            _ => Some(RowRef::parse_stored(reader.rest())?),
+            _ => Some(RowRef::parse_stored::<ELEMENTS>(reader.rest())?),
         };
         if static_row.is_none() {
             reader.finish(WHAT)?;
@@ -108,5 +121,36 @@ impl<'a> PartitionHeader<'a> {
             static_row,
             ranges,
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_schema::ColumnNumber;
+    use cql_types::WriteTime;
+
+    use super::*;
+    use crate::row::{CellRef, RowBuilder};
+
+    #[test]
+    fn a_read_checks_the_static_columns_but_not_their_elements() {
+        let (mut row, cell) = (RowBuilder::new(), CellRef::live(WriteTime(1), b"v"));
+        for path in [b"key1", b"key2"] {
+            row.element(ColumnNumber(1), path, cell);
+        }
+        let (row, mut bytes) = (row.finish(), Vec::new());
+        let header = PartitionHeader {
+            static_row: Some(row.as_ref()),
+            ..PartitionHeader::default()
+        };
+        header.encode(&mut bytes);
+        assert_eq!(PartitionHeader::decode_for_read(&bytes), Ok(header));
+        assert!(PartitionHeader::decode_for_read(&bytes[..bytes.len() - 1]).is_err());
+
+        // Only a walk over the elements finds that they no longer ascend.
+        let first = bytes.windows(4).position(|path| path == b"key1").unwrap();
+        bytes[first] = b'z';
+        assert!(PartitionHeader::decode(&bytes).is_err());
+        assert!(PartitionHeader::decode_for_read(&bytes).is_ok());
     }
 }

@@ -11,8 +11,8 @@ use super::format::{
 use super::front::read_front;
 use crate::codec::{DecodeError, OrTruncated as _, Reader};
 
-/// Checks every byte of a row, or of a head of a large one, which must have this format byte.
-pub(super) fn check(bytes: &[u8], expected: u8) -> Result<(), DecodeError> {
+/// Checks a row, or a head of a large one, which must have this format byte. With `ELEMENTS`, it checks every byte.
+pub(super) fn check<const ELEMENTS: bool>(bytes: &[u8], expected: u8) -> Result<(), DecodeError> {
     let mut reader = Reader::new(bytes);
     let format = reader.byte().or_truncated("a row")?;
     if format != expected {
@@ -51,7 +51,9 @@ pub(super) fn check(bytes: &[u8], expected: u8) -> Result<(), DecodeError> {
             (Some(head), Some((_, ColumnRef::Complex(complex)))) => {
                 check_head(head, HEAD_SKIP_MASK | HEAD_COMPLEX | HEAD_COMPLEX_DELETION)?;
                 shadow.check(complex.deletion.map(|deletion| deletion.timestamp))?;
-                check_elements(&complex, shadow)?;
+                if ELEMENTS {
+                    check_elements(&complex, shadow)?;
+                }
             }
         }
     }

@@ -23,14 +23,15 @@ impl<'a> RowRef<'a> {
     /// # Errors
     /// [`DecodeError`] says what is wrong. Unknown formats and flags are refused, never skipped.
     pub fn parse(bytes: &'a [u8]) -> Result<Self, DecodeError> {
-        check(bytes, ROW_FORMAT)?;
+        check::<true>(bytes, ROW_FORMAT)?;
         Ok(Self(bytes))
     }
 
-    /// As [`RowRef::parse`], for a place where the [head](crate::large) of a large row may be as well.
-    pub(crate) fn parse_stored(bytes: &'a [u8]) -> Result<Self, DecodeError> {
+    /// As [`RowRef::parse`], for a place where the [head](crate::large) of a large row may be as well. It checks the
+    /// elements of collections only with `ELEMENTS`.
+    pub(crate) fn parse_stored<const ELEMENTS: bool>(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         let row = Self(bytes);
-        check(
+        check::<ELEMENTS>(
             bytes,
             if row.is_head() {
                 HEAD_FORMAT

@@ -34,6 +34,7 @@ fn decode_everything(bytes: &[u8]) {
     }
     let _ = Mutation::peek(bytes);
     let _ = PartitionHeader::decode(bytes);
+    let _ = PartitionHeader::decode_for_read(bytes);
     let _ = RangeTombstones::new().add_chunk(bytes);
     let _ = Position::decode(bytes);
     let _ = ReadCommand::decode(bytes);

@@ -11,7 +11,7 @@ use cql_mutation::{
 use crate::error::StorageError;
 use crate::key::{Kind, PartitionPrefix};
 use crate::long_keys::{KeyScan, Reader};
-use crate::value::decode_header;
+use crate::value::decode_header_for_read;
 
 /// [`read_slice`] reads about so many bytes of chunks at most.
 const SLICE_BYTES_MAX: usize = 2 << 20;
@@ -19,7 +19,7 @@ const SLICE_BYTES_MAX: usize = 2 << 20;
 /// Adds a stored header to what memtables know.
 #[inline]
 pub fn add_header(stored: &[u8], head: &mut PartitionHead) -> Result<(), StorageError> {
-    let header = decode_header(stored)?;
+    let header = decode_header_for_read(stored)?;
     head.add(header.deletion, header.static_row);
     head.stored_ranges = header.ranges;
     Ok(())

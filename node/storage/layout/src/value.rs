@@ -55,6 +55,13 @@ pub fn decode_header(bytes: &[u8]) -> Result<PartitionHeader<'_>, StorageError> 
         .map_err(|why| StorageError::undecodable("a partition header", why))
 }
 
+/// As [`decode_header`], but it trusts the elements of static collections.
+#[inline]
+pub fn decode_header_for_read(bytes: &[u8]) -> Result<PartitionHeader<'_>, StorageError> {
+    PartitionHeader::decode_for_read(bytes)
+        .map_err(|why| StorageError::undecodable("a partition header", why))
+}
+
 /// Checks a stored row, and copies it.
 #[inline]
 pub fn owned_row(bytes: &[u8]) -> Result<RowBuf, StorageError> {

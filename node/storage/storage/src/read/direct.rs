@@ -14,7 +14,7 @@ use crate::error::StorageError;
 use crate::layout::key::PartitionPrefix;
 use crate::layout::long_keys::Reader;
 use crate::layout::range_tombstones::read_overlapping;
-use crate::layout::value::decode_header;
+use crate::layout::value::decode_header_for_read;
 use crate::memtable::{Memtable, Partition};
 
 /// A slice with more chunks of range tombstones is left to the scan, which reads them as it goes.
@@ -98,7 +98,7 @@ impl DirectSources<'_> {
 
     #[inline(never)]
     fn add_header(&self, read: &mut DirectRead<'_>, stored: &[u8]) -> Result<(), StorageError> {
-        let header = decode_header(stored)?;
+        let header = decode_header_for_read(stored)?;
         read.add_deletion(header.deletion);
         if header.ranges == RangeChunks::Present
             && let Some(slice) = read.slice()
