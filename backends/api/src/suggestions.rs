@@ -1,9 +1,9 @@
 //! The key ranges in which reads have passed many dead entries, for the engines of this workspace. It is not a stable API.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
+use std::ops::{Bound, Range};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 
 use crate::Direction;
 
@@ -61,9 +61,9 @@ impl Suggestions {
 }
 
 /// The key ranges in which scans have found nothing but deletes. It belongs to one immutable set of files, so no write
-/// can outdate it.
+/// can outdate it. All threads share it, so none waits for its lock: a scan can always pass the deletes instead.
 #[derive(Debug, Default)]
-pub struct DeletedRanges(Mutex<KnownRanges>);
+pub struct DeletedRanges(RwLock<KnownRanges>);
 
 #[derive(Debug, Default)]
 struct KnownRanges {
@@ -74,32 +74,45 @@ struct KnownRanges {
 
 impl DeletedRanges {
     /// Extends a range of deletes by the known ones that it overlaps, and remembers it in their place. Returns its first
-    /// key, its last key and about its number of deletes.
-    fn unite(&self, first: &[u8], last: &[u8], mut deletes: u64) -> (Vec<u8>, Vec<u8>, u64) {
+    /// key, its last key and about its number of deletes, or `None` if the lock is taken.
+    fn unite(&self, first: &[u8], last: &[u8], deletes: u64) -> Option<(Vec<u8>, Vec<u8>, u64)> {
+        let known = self.0.try_read()?;
+        let up_to_first = (Bound::Unbounded, Bound::Included(first));
+        if let Some((start, (end, count))) =
+            known.by_first.range::<[u8], _>(up_to_first).next_back()
+            && end.as_slice() >= last
+        {
+            return Some((start.clone(), end.clone(), deletes.max(*count)));
+        }
+        drop(known);
+        Some(self.0.try_write()?.add(first, last, deletes))
+    }
+}
+
+impl KnownRanges {
+    /// As [`DeletedRanges::unite`], for a range that no known one covers.
+    fn add(&mut self, first: &[u8], last: &[u8], mut deletes: u64) -> (Vec<u8>, Vec<u8>, u64) {
         let bytes_of = |first: &[u8], last: &[u8]| DELETED_RANGE_BYTES + first.len() + last.len();
         let (mut first, mut last) = (first.to_vec(), last.to_vec());
-        let mut known = self.0.lock();
         loop {
-            let nearest = known.by_first.range::<Vec<u8>, _>(..=&last).next_back();
+            let nearest = self.by_first.range::<Vec<u8>, _>(..=&last).next_back();
             let overlapping = nearest.filter(|(_, (end, _))| *end >= first);
             let start = overlapping.map(|(start, _)| start.clone());
-            let removed = start.and_then(|start| known.by_first.remove_entry(&start));
+            let removed = start.and_then(|start| self.by_first.remove_entry(&start));
             let Some((start, (end, count))) = removed else {
                 break;
             };
-            known.bytes -= bytes_of(&start, &end);
+            self.bytes -= bytes_of(&start, &end);
             first = first.min(start);
             last = last.max(end);
             deletes = deletes.max(count);
         }
         let bytes = bytes_of(&first, &last);
-        if known.bytes + bytes > DELETED_BYTES_MAX {
-            *known = KnownRanges::default();
+        if self.bytes + bytes > DELETED_BYTES_MAX {
+            *self = Self::default();
         }
-        known.bytes += bytes;
-        known
-            .by_first
-            .insert(first.clone(), (last.clone(), deletes));
+        self.bytes += bytes;
+        self.by_first.insert(first.clone(), (last.clone(), deletes));
         (first, last, deletes)
     }
 }
@@ -155,7 +168,7 @@ impl DeleteCounter {
     pub fn skip(&mut self, known: &DeletedRanges, direction: Direction) -> Option<&[u8]> {
         self.since_skip = 0;
         let (one, other) = (&self.first_adjacent, &self.last);
-        let (first, last, deletes) = known.unite(one.min(other), one.max(other), self.adjacent);
+        let (first, last, deletes) = known.unite(one.min(other), one.max(other), self.adjacent)?;
         let farthest = match direction {
             Direction::Forward => last,
             Direction::Reverse => first,
@@ -250,12 +263,25 @@ mod tests {
     }
 
     #[test]
+    fn scans_share_known_ranges_and_never_wait_for_them() {
+        let known = DeletedRanges::default();
+        let (live, _) = scan(&known, Direction::Forward);
+        let reading = known.0.read();
+        let (found, visited) = scan(&known, Direction::Forward);
+        assert_eq!(found, live);
+        assert!(visited < 6 * 65, "{visited}");
+        drop(reading);
+        let _writing = known.0.write();
+        assert_eq!(scan(&known, Direction::Forward), (live, 6_000));
+    }
+
+    #[test]
     fn the_memory_of_deleted_ranges_is_bounded() {
         let known = DeletedRanges::default();
         for key in (0..10_000_u16).map(u16::to_be_bytes) {
             known.unite(&key, &key, 1);
         }
-        assert!(known.0.lock().by_first.len() <= DELETED_BYTES_MAX / DELETED_RANGE_BYTES);
+        assert!(known.0.read().by_first.len() <= DELETED_BYTES_MAX / DELETED_RANGE_BYTES);
     }
 
     #[test]
