@@ -190,7 +190,9 @@ mod tests {
                     append(&log);
                     sync_loop.poll(Phase::Running);
                 }
+                assert_eq!(log.unflushed_bytes(), log.used_bytes());
                 log.release(LogPosition(5), u64::MAX);
+                assert!(log.unflushed_bytes() < 4_096);
                 assert_eq!(log.used_bytes() < 4_096, is_dropped);
                 let (captured, _) = capture.take();
                 assert_eq!(captured.has_dropped, is_dropped);

@@ -532,6 +532,14 @@ impl SharedLog {
             + state.current.as_ref().map_or(0, |open| open.offset)
     }
 
+    /// As [`Self::used_bytes`], without the flushed segments that wait for the archive.
+    pub fn unflushed_bytes(&self) -> u64 {
+        let state = self.lock();
+        let unflushed = state.used.iter().filter(|used| used.last > state.flushed.0);
+        unflushed.map(|used| used.segment.length).sum::<u64>()
+            + state.current.as_ref().map_or(0, |open| open.offset)
+    }
+
     /// Whether a write found no space and there still is none.
     pub(super) fn is_full(&self) -> bool {
         let state = self.lock();

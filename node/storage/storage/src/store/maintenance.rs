@@ -166,7 +166,8 @@ impl Shard {
 
     /// Whether the memtable is flushed even if it is small, so that a restart stays quick and segments are recycled.
     fn is_log_too_long(&self) -> bool {
-        let log_bytes = self.log.used_bytes();
+        // No flush frees the segments that only wait for the archive.
+        let log_bytes = self.log.unflushed_bytes();
         // A pending flush is about to shorten the log.
         let is_mostly_overwritten = self.sealed.borrow().is_empty()
             && log_bytes / LOG_TO_MEMTABLE_MAX > self.unflushed_bytes();
