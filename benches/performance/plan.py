@@ -63,7 +63,7 @@ MEASUREMENTS = (
     Measurement("replay", 0.2, "replay", quick_size="--megabytes 32"),
     Measurement(
         "space",
-        1.3,
+        2.5,
         VERSUS,
         "speed scan space compression",
         "--rows 500000 --series 250 --documents 75000",
@@ -72,12 +72,11 @@ MEASUREMENTS = (
         needs_latte=True,
         needs_cassandra=True,
     ),
-    # One JVM runs all of these, so that each finds most of its code compiled. It takes about 10 of
-    # the minutes, and each build of Messina 4. The README quotes the headline, which therefore has
-    # much longer to become steady.
+    # One JVM runs all of these, so that each finds most of its code compiled. The README quotes the
+    # headline, which therefore has much longer to become steady.
     Measurement(
         "one-node",
-        18,
+        23,
         VERSUS,
         f"{' '.join(ROWS)} headline ycsb",
         "--window 3 --max-warmup 18 --headline-warmup 240 --duration 6",
@@ -86,10 +85,10 @@ MEASUREMENTS = (
         needs_latte=True,
         needs_cassandra=True,
     ),
-    Measurement("operations", 9, VERSUS, "operations", quick_size="--quick", file="operations.json", needs_cassandra=True),
+    Measurement("operations", 12.5, VERSUS, "operations", quick_size="--quick", file="operations.json", needs_cassandra=True),
     Measurement(
         "three-nodes",
-        6,
+        11,
         VERSUS,
         f"{' '.join(dict.fromkeys((*ROWS, *THREE_NODES)))} {THREE_NODE_OPTIONS}",
         THREE_NODE_DURATIONS,
@@ -141,7 +140,7 @@ MEASUREMENTS = (
         file="open-loop.json",
         needs_cassandra=True,
     ),
-    Measurement("engines", 2.3, "engines", "--parts serial,indexed,cpu,space,drop", "--rows 600000", "--rows 40000"),
+    Measurement("engines", 3.5, "engines", "--parts serial,indexed,cpu,space,drop", "--rows 600000", "--rows 40000"),
     Measurement("engines-uncached", 1.5, "engines", "--parts uncached", "--rows 200000", "--rows 4000"),
     Measurement("model", 0.2, "model", starts_nodes=False),
     Measurement(

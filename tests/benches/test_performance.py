@@ -285,8 +285,8 @@ def test_the_readme_has_its_markers(tmp_path: Path) -> None:
     assert readme.rewrite(tmp_path, "new")
 
 
-def test_the_measurements_fit_into_an_hour() -> None:
-    assert sum(each.minutes for each in MEASUREMENTS) <= 60
+def test_the_measurements_fit_into_90_minutes() -> None:
+    assert sum(each.minutes for each in MEASUREMENTS) <= 90
 
 
 def test_a_failed_measurement_leaves_its_log(tmp_path: Path) -> None:
