@@ -26,6 +26,8 @@ const SINGLE: &str =
     "{'class': 'NetworkTopologyStrategy', 'replication_factor': 1} AND tablets = {'initial': 64}";
 const DOUBLE: &str =
     "{'class': 'NetworkTopologyStrategy', 'replication_factor': 2} AND tablets = {'initial': 16}";
+const DOUBLE_64: &str =
+    "{'class': 'NetworkTopologyStrategy', 'replication_factor': 2} AND tablets = {'initial': 64}";
 const TRIPLE: &str =
     "{'class': 'NetworkTopologyStrategy', 'replication_factor': 3} AND tablets = {'initial': 64}";
 const STRONG: &str = "{'class': 'NetworkTopologyStrategy', 'replication_factor': 3} AND tablets = {'initial': 4} AND consistency = 'global'";
@@ -191,6 +193,62 @@ fn a_sparse_scan_takes_few_round_trips_and_a_dense_one_does_not_read_ahead() {
         let (found, trips) = round_trips(&network, &members, One, select).await;
         assert_eq!(found, [7]);
         assert!(trips <= 6, "{trips} round trips for 64 tablets");
+    });
+}
+
+/// No tablet has enough rows to end a response, and all of them take more round trips than the timeout allows.
+#[rstest]
+#[case::one_replica(SINGLE, One)]
+#[case::compared_replicas(DOUBLE_64, All)]
+fn a_scan_of_small_parts_ends_its_page_after_half_of_its_timeout(
+    #[case] replication: &'static str,
+    #[case] level: Consistency,
+) {
+    run(1, async move {
+        let (network, members) = start(1, replication).await;
+        let (member, table) = (&members[0], table_of(&members[0]));
+        for p in 0..640 {
+            insert(member, level, p, 0).await;
+        }
+        let sparse = "SELECT p FROM s.t WHERE v = 7 ALLOW FILTERING";
+        let limited = "SELECT p FROM s.t WHERE v >= 0 LIMIT 600 ALLOW FILTERING";
+        let grouped = "SELECT max(p) FROM s.t GROUP BY p";
+        // They open the connections of their shards.
+        member.request(level, grouped).await.unwrap();
+        let mut client = member.node.connect(0).await.unwrap();
+        let unpaged = OutgoingParameters::new(level);
+        client.query_with(sparse, &unpaged).await.unwrap();
+        let (_, trips) = round_trips(&network, &members, level, sparse).await;
+
+        // Nobody could resume an unpaged query, so it may use all of its time.
+        let enough = ONE_WAY * 2 * u32::try_from(trips + 1).unwrap();
+        member.set_options(|options| options.range_timeout = enough);
+        assert_eq!(member.request(level, sparse).await.unwrap(), [7]);
+
+        // The second round trip passes the half, and the third is the last that fits.
+        member.set_options(|options| options.range_timeout = ONE_WAY * 39 / 5);
+        let mut first = Vec::from_iter(0..640);
+        assert_eq!(member.request(level, grouped).await.unwrap(), first);
+        first.sort_by_key(|p| token(&table, *p));
+        first.truncate(600);
+        let number = |cell: Vec<u8>| i32::from_be_bytes(cell.try_into().unwrap());
+        for (select, expected) in [(sparse, vec![7]), (limited, first)] {
+            let (mut found, mut pages, mut state) = (Vec::new(), 0, None::<Vec<u8>>);
+            while pages == 0 || state.is_some() {
+                let parameters = OutgoingParameters {
+                    page_size: Some(5_000),
+                    paging_state: state.as_deref(),
+                    ..OutgoingParameters::new(level)
+                };
+                let response = client.query_with(select, &parameters).await.unwrap();
+                found.extend(response.cells().into_iter().flatten().flatten().map(number));
+                state = response.rows().unwrap().metadata.paging_state.clone();
+                pages += 1;
+                assert!(pages <= 64, "{select} makes no progress");
+            }
+            assert_eq!(found, expected, "{select}");
+            assert!(pages > 1, "{select}");
+        }
     });
 }
 

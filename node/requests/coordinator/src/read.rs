@@ -22,6 +22,7 @@ pub(crate) mod fragments;
 mod global_index;
 mod in_flight;
 mod indexed;
+mod late_scan;
 mod nearest;
 mod outcome;
 mod page_reader;

@@ -12,6 +12,7 @@ use node_replica::{
 };
 
 use super::executor::ReplicatedReader;
+use super::late_scan::LateScan;
 use crate::plan::Replicas;
 
 /// What the reads of one request share.
@@ -41,7 +42,9 @@ impl PageReader<'_> {
         permit: ReadPermit,
     ) -> Result<ReadPage, ReadError> {
         let parts = route_read(&self.local.state(), table, &command, self.replicas.scope())?;
-        self.read_parts(table, command, parts, permit, false).await
+        // Its caller reads on within the same deadline, so a short page would only cost it time.
+        self.read_parts(table, command, parts, permit, false, None)
+            .await
     }
 
     /// Reserves memory for a command that is routed, as its rows need it, and reads a page.
@@ -51,6 +54,7 @@ impl PageReader<'_> {
         command: ReadCommand,
         mut parts: RoutedParts,
     ) -> Result<ReadPage, ReadError> {
+        let scan = LateScan::of(&command).filter(|_| may_end(&command));
         loop {
             let (memory, bytes) = (self.memory, command.page.bytes);
             // A replica of 0.5 would answer a small permit with rows from several snapshots of one partition.
@@ -64,7 +68,8 @@ impl PageReader<'_> {
             } else {
                 memory.acquire_pausing(bytes, deadline).await?
             };
-            let reading = self.read_parts(table, command.clone(), parts, permit, true);
+            let reading =
+                self.read_parts(table, command.clone(), parts, permit, true, scan.as_ref());
             match self.context.deadline.run(reading).await {
                 // It has given back what it held, and begins again once its client takes responses.
                 Ok(Err(ReadError::RowOutgrowsPage)) if memory.is_blocked() => {}
@@ -85,11 +90,17 @@ impl PageReader<'_> {
         parts: RoutedParts,
         permit: ReadPermit,
         can_restart: bool,
+        scan: Option<&LateScan<'_>>,
     ) -> Result<ReadPage, ReadError> {
         let pager = Pager {
             local: self.local,
             read_replicas: async |hosts: &ReadHosts, part: &ReadCommand, mode: ReadMode| {
-                let replicated = self.replicated;
+                let late = scan.filter(|_| self.deadline().is_half_over());
+                if let Some(end) = late.and_then(|scan| scan.end_within(part, mode)) {
+                    return Ok(end);
+                }
+                let first_row = late.and_then(|scan| scan.first_row_of(part));
+                let (replicated, part) = (self.replicated, first_row.as_deref().unwrap_or(part));
                 if self.replicas == Replicas::StronglyConsistent {
                     Box::pin(replicated.strong.read(table, part, mode, self.context)).await
                 } else {
@@ -101,13 +112,17 @@ impl PageReader<'_> {
             memory: self.memory,
             table,
             scope: self.replicas.scope(),
-            // Without a limit of rows nobody could resume, so the response is whole.
-            may_end: command.page.rows != u64::MAX,
+            may_end: may_end(&command),
             can_restart,
             deadline: self.deadline(),
         };
         pager.read_page(command, parts, permit).await
     }
+}
+
+/// Without a limit of rows nobody could resume, so the response is whole.
+const fn may_end(command: &ReadCommand) -> bool {
+    command.page.rows != u64::MAX
 }
 
 /// One permit serves all reads of the page: waiting for a second one while holding the first could deadlock.
