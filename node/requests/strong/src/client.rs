@@ -46,6 +46,9 @@ const READ_ATTEMPT_MIN: Duration = Duration::from_secs(1);
 const CATCH_UPS_MAX: usize = 64;
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// The cause of a timeout after [`Refusal::NoRoom`].
+const NO_ROOM: &str = "its Raft leader has no memory for the rows of the response, because those of other requests are waiting for a quorum; try again later, read fewer or smaller columns, or give the nodes more `memory`";
+
 /// One shard's client of all groups of the cluster.
 pub struct StrongClient {
     service: Rc<StrongService>,
@@ -68,6 +71,8 @@ struct Attempts<'c> {
     hint: Option<HostId>,
     /// The last replica that was asked without a hint.
     unhinted: Option<HostId>,
+    /// Whether the last response of the leader was [`Refusal::NoRoom`].
+    lacks_room: bool,
     pauses: u32,
     rng: &'c RefCell<SeededRng>,
 }
@@ -78,6 +83,7 @@ impl<'c> Attempts<'c> {
             count: 0,
             hint: None,
             unhinted: None,
+            lacks_room: false,
             pauses: 0,
             rng,
         }
@@ -614,7 +620,7 @@ impl StrongClient {
                     Box::pin(call(peers, peer, host, target, operation, caller, deadline)).await
                 }
             };
-            match response {
+            let hint = match response {
                 Ok(outcome) => {
                     if attempts.count > 0 && (operation.is_write() || operation.is_transaction()) {
                         self.remember(table, token, host);
@@ -622,22 +628,29 @@ impl StrongClient {
                     return Ok(outcome);
                 }
                 Err(Refusal::Failed(error)) => return Err(error),
-                Err(Refusal::Retry(hint))
-                    if Box::pin(attempts.next(host, hint, deadline)).await =>
-                {
-                    counters.retries.add(1)
+                Err(Refusal::NoRoom(leader)) => {
+                    attempts.lacks_room = true;
+                    Some(leader)
                 }
-                Err(Refusal::Retry(_)) => {
-                    let route = local.state().route(table.id);
-                    let is_frozen = !matches!(**operation, Operation::Barrier)
-                        && route.is_some_and(|route| route.tablet(token).merge().is_some());
-                    return Err(WriteError::Unreachable(if is_frozen {
-                        WriteCause::Frozen
-                    } else {
-                        WriteCause::NoLeader
-                    }));
+                Err(Refusal::Retry(hint)) => {
+                    // Every other attempt may reach a follower, which only names the leader.
+                    attempts.lacks_room &= hint.is_some_and(|leader| leader != host);
+                    hint
                 }
+            };
+            if !Box::pin(attempts.next(host, hint, deadline)).await {
+                let route = local.state().route(table.id);
+                let is_frozen = !matches!(**operation, Operation::Barrier)
+                    && route.is_some_and(|route| route.tablet(token).merge().is_some());
+                return Err(WriteError::Unreachable(if attempts.lacks_room {
+                    WriteCause::Remote(NO_ROOM.into())
+                } else if is_frozen {
+                    WriteCause::Frozen
+                } else {
+                    WriteCause::NoLeader
+                }));
             }
+            counters.retries.add(1);
         }
     }
 
@@ -790,7 +803,7 @@ impl StrongClient {
                         if deadline.remaining() > READ_ATTEMPT_MIN => {}
                     Err(Refusal::Failed(error)) => return Err(error),
                     Err(Refusal::Retry(_)) if attempts.next(host, None, deadline).await => {}
-                    Err(Refusal::Retry(_)) => {
+                    Err(Refusal::Retry(_) | Refusal::NoRoom(_)) => {
                         return Err(WriteError::Unreachable(WriteCause::NoLeader));
                     }
                 }

@@ -83,7 +83,7 @@ impl CopySource {
             match request::decode_response(&response, &operation) {
                 Ok(_) => return true,
                 Err(Refusal::Retry(_)) if attempts > 0 => {}
-                Err(Refusal::Retry(_) | Refusal::Failed(_)) => return false,
+                Err(Refusal::Retry(_) | Refusal::NoRoom(_) | Refusal::Failed(_)) => return false,
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }

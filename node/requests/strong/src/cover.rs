@@ -170,7 +170,9 @@ impl StrongHandle {
             match response {
                 Ok(outcome) => return Ok(outcome),
                 Err(Refusal::Failed(error)) => return Err(error),
-                Err(Refusal::Retry(_)) => tokio::time::sleep(RETRY_INTERVAL).await,
+                Err(Refusal::Retry(_) | Refusal::NoRoom(_)) => {
+                    tokio::time::sleep(RETRY_INTERVAL).await
+                }
             }
         }
         Err(WriteError::Unreachable(WriteCause::NoLeader))

@@ -98,7 +98,7 @@ impl StrongClient {
                 counters.transactions_unknown.add(1);
                 Err(error)
             }
-            Err(Refusal::Failed(_) | Refusal::Retry(_)) => {
+            Err(Refusal::Failed(_) | Refusal::Retry(_) | Refusal::NoRoom(_)) => {
                 self.note(|| "The forwarded transaction has had no effect".to_owned());
                 return None;
             }

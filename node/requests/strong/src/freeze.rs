@@ -104,7 +104,7 @@ impl StrongHandle {
         let response = self.ask(state, (table, token), host, &operation, deadline);
         match response.await {
             Ok(Outcome::Frozen(log)) => Freezing::Frozen(log),
-            Ok(_) | Err(Refusal::Retry(_)) => Freezing::Pending,
+            Ok(_) | Err(Refusal::Retry(_) | Refusal::NoRoom(_)) => Freezing::Pending,
             Err(Refusal::Failed(_)) => Freezing::Unable,
         }
     }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cql_schema::Table;
 use cql_types::{HostId, Seconds, ShardId, TableId, Token, Uuid, WriteTime};
 use futures_util::future::join_all;
-use node_cluster::ClusterState;
+use node_cluster::{ClusterFeature, ClusterState};
 use node_env::scheduler::Share;
 use node_env::{Deadline, Metric, Published, metrics};
 use node_raft::GroupId;
@@ -78,6 +78,16 @@ impl Responder {
 
     pub(crate) fn retry(self, leader: Option<HostId>) {
         self.respond(Err(Refusal::Retry(leader)));
+    }
+
+    /// Makes a request whose rows have found no [room](Self::reserve) wait at its coordinator, where it holds none.
+    pub(crate) fn retry_for_room(self, state: &ClusterState) {
+        let leader = state.local.host_id;
+        if state.feature_enabled(ClusterFeature::FINALIZED) {
+            self.respond(Err(Refusal::NoRoom(leader)));
+        } else {
+            self.retry(Some(leader));
+        }
     }
 
     /// Gives its memory back if nobody waits for the rows any more. If it returns true, the caller drops them.
@@ -382,7 +392,9 @@ impl StrongHandle {
                 Err(Refusal::Retry(Some(_))) if deadline.remaining() > ASK_AGAIN_INTERVAL => {
                     tokio::time::sleep(ASK_AGAIN_INTERVAL).await;
                 }
-                Ok(_) | Err(Refusal::Retry(_)) => return Err("it does not respond".to_owned()),
+                Ok(_) | Err(Refusal::Retry(_) | Refusal::NoRoom(_)) => {
+                    return Err("it does not respond".to_owned());
+                }
             }
         }
     }

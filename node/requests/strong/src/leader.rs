@@ -548,9 +548,9 @@ impl Leader {
                 Outcome::Conditional(Ok(ConditionalResult::NotApplied(_)))
             );
         if has_rows && !request.responder.reserve(read_bytes, &cx.row_memory) {
-            // A transaction can take the lock instead. A failed condition waits at its coordinator, where it holds no rows.
+            // A transaction can take the lock instead. A failed condition must wait.
             if !request.operation.returns_rows() {
-                return request.responder.retry(Some(cx.state.local.host_id));
+                return request.responder.retry_for_room(&cx.state);
             }
             let error = WriteError::Overloaded(WriteCause::TabletQueueFull);
             return request.responder.respond(Err(Refusal::Failed(error)));

@@ -190,6 +190,8 @@ impl Outcome {
 pub(crate) enum Refusal {
     /// Nothing was done; another replica, this one if it is named, or a later attempt may succeed.
     Retry(Option<HostId>),
+    /// Nothing was done, because this leader has no memory for the rows of the response. It is asked again.
+    NoRoom(HostId),
     /// The error says whether it may have been applied.
     Failed(WriteError),
 }

@@ -252,6 +252,9 @@ fn decode_flush(mut bytes: &[u8]) -> Result<FlushRequest, MessageError> {
 /// The first byte of a response that is no error of a write.
 const OK: u8 = 0;
 
+/// It follows the leader in a `RETRY` response that is a [`Refusal::NoRoom`].
+const NO_ROOM: u8 = 1;
+
 const DONE: u8 = 0;
 const RETRY: u8 = 1;
 const APPLIED: u8 = 2;
@@ -326,6 +329,7 @@ pub(crate) fn encode_response(response: Response) -> Bytes {
         Err(Refusal::Failed(error)) => encode_write(Err(error)),
         Err(Refusal::Retry(None)) => with(RETRY, &[]),
         Err(Refusal::Retry(Some(leader))) => with(RETRY, &[leader.0.as_bytes()]),
+        Err(Refusal::NoRoom(leader)) => with(RETRY, &[leader.0.as_bytes(), &[NO_ROOM]]),
         Ok(Outcome::Done) => Bytes::from_static(&[OK, DONE]),
         Ok(Outcome::Covered(time, last)) => {
             with(COVERED, &[&time.0.to_le_bytes(), &last.0.to_le_bytes()])
@@ -450,9 +454,10 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
     Ok(Ok(match (body.try_get_u8()?, operation) {
         (RETRY, _) => {
             let leader = body.try_get_u128().ok();
-            return Ok(Err(Refusal::Retry(
-                leader.map(|id| HostId(Uuid::from_u128(id))),
-            )));
+            return Ok(Err(match leader.map(|id| HostId(Uuid::from_u128(id))) {
+                Some(leader) if body.first() == Some(&NO_ROOM) => Refusal::NoRoom(leader),
+                leader => Refusal::Retry(leader),
+            }));
         }
         (
             DONE,

@@ -325,7 +325,7 @@ impl StrongService {
                 // The records of a CDC log end by their age, which feeds check for themselves.
                 Ok(table.cdc_base.map_or(time, |_| ReadTime::NONE))
             }
-            Err(Refusal::Retry(_)) => Err(ReadError::stale()),
+            Err(Refusal::Retry(_) | Refusal::NoRoom(_)) => Err(ReadError::stale()),
             Err(Refusal::Failed(error @ WriteError::Unreachable(_))) => {
                 Err(ReadError::Timeout(ReadCause::Raft(Box::new(error))))
             }

@@ -262,8 +262,7 @@ impl Leader {
                 }
                 let bytes = bytes_of(&rows);
                 if !request.responder.reserve(bytes, &cx.row_memory) {
-                    // It waits at its coordinator, where it holds no rows.
-                    return request.responder.retry(Some(cx.state.local.host_id));
+                    return request.responder.retry_for_room(&cx.state);
                 }
                 let outcome = StepOutcome::Granted(grant, rows).into();
                 return self.confirm(request, outcome, bytes, scope, cx);

@@ -79,6 +79,34 @@ fn a_request_whose_rows_do_not_fit_is_answered_once_there_is_room(#[case] only_r
     });
 }
 
+#[rstest::rstest]
+fn a_request_that_finds_no_room_in_time_is_told_so(
+    #[values(true, false)] only_reads: bool,
+    #[values(1, 2)] coordinator: u8,
+) {
+    run(1, async {
+        let bank = bank_with_large_row().await;
+        let (node, others) = (bank.node(coordinator), failed_condition(bank.from));
+        let statement = if only_reads {
+            transaction(&format!("SELECT large FROM k.t WHERE p = {};", bank.from))
+        } else {
+            failed_condition(bank.from)
+        };
+        // It ends before the leader steps down.
+        node.set_options(|options| {
+            options.write_timeout = SECOND / 5;
+            options.cas_contention_timeout = SECOND / 5;
+        });
+        let check = async {
+            let response = node.request(Quorum, &statement).await;
+            let error = response.unwrap_err().to_string();
+            assert!(error.contains("timed out and was not applied"), "{error}");
+            assert!(error.contains("no memory for the rows"), "{error}");
+        };
+        spend_budget(&bank, &others, check).await;
+    });
+}
+
 #[test]
 fn a_writing_transaction_whose_rows_do_not_fit_takes_the_lock() {
     run(1, async {
