@@ -5,7 +5,7 @@ use std::fmt::Display;
 
 use cql_mutation::{Mutation, PartitionUpdate, Partitions, ReadCommand};
 use cql_plan::{RangeAggregates, ReadBeforeWrite, ReadPlan, Writes};
-use cql_types::Consistency;
+use cql_types::{Consistency, TableId};
 use node_coordinator::{Coordinator, ShardView, can_aggregate_in_parallel, plan_list_write};
 
 use super::bound::Bound;
@@ -49,13 +49,13 @@ pub(super) fn path_lines(
         Bound::Transaction(_, request) => {
             let partitions =
                 BTreeSet::from_iter(request.partitions().map(|(table, key)| (table.id, key)));
-            vec![transaction_line(
-                partitions.len(),
-                !request.keys.writes.is_empty(),
-            )]
+            let written = request.keys.writes.iter().map(|(table, _)| table.id);
+            vec![transaction_line(state, partitions.len(), written)]
         }
         Bound::Conditional(_, bound, _) if !bound.others.is_empty() => {
-            vec![transaction_line(1 + bound.others.len(), true)]
+            let others = bound.others.iter().map(|part| part.table.id);
+            let written = others.chain([bound.table.id]);
+            vec![transaction_line(state, 1 + bound.others.len(), written)]
         }
         Bound::Conditional(_, bound, _) => {
             let token = bound.table.token(&bound.update.key);
@@ -90,14 +90,30 @@ fn parallel_line(
     Some(format!("parallel: {what}"))
 }
 
-fn transaction_line(partitions: usize, writes: bool) -> String {
+/// The row for a transaction that names so many partitions, and writes to these tables.
+fn transaction_line(
+    state: &ShardView,
+    partitions: usize,
+    written: impl Iterator<Item = TableId>,
+) -> String {
+    let mut written = written.peekable();
+    let writes = written.peek().is_some();
+    let mut routes = written.filter_map(|table| state.route(table));
+    let has_views = routes.any(|route| !route.strong_views().is_empty());
     let commit = match (writes, partitions) {
         (false, _) => "confirmed by a Raft read barrier",
+        (true, 1) if has_views => "committed in two phases unless it changes none of those",
         (true, 1) => "committed in one Raft entry",
         (true, _) => "committed in two phases",
     };
     let plural = if partitions == 1 { "" } else { "s" };
-    format!("path: a transaction that locks {partitions} partition{plural}, {commit}")
+    // Their number depends on the old rows, which EXPLAIN does not read.
+    let views = if has_views {
+        " and those that it changes in views and unique indexes"
+    } else {
+        ""
+    };
+    format!("path: a transaction that locks {partitions} partition{plural}{views}, {commit}")
 }
 
 fn write_lines(

@@ -250,3 +250,38 @@ fn a_claim_replaces_the_old_tombstones_of_former_owners() {
         assert_eq!((found.row_count(), found.stats.rows_scanned), (1, 1));
     });
 }
+
+#[rstest::rstest]
+#[case::view(VIEW)]
+#[case::unique_index(UNIQUE)]
+fn explain_names_the_partitions_of_views(#[case] definition: &'static str) {
+    const VIEWS: &str = "and those that it changes in views and unique indexes";
+    run(1, async move {
+        let cluster = cluster_with(1, 1, &[definition]).await;
+        let (first, second) = (set(1, 1), set(2, 2));
+        for (statement, path) in [
+            (
+                format!("BEGIN TRANSACTION {first}; COMMIT TRANSACTION"),
+                format!("locks 1 partition {VIEWS}, committed in two phases unless"),
+            ),
+            (
+                format!("BEGIN TRANSACTION {first}; {second}; COMMIT TRANSACTION"),
+                format!("locks 2 partitions {VIEWS}, committed in two phases"),
+            ),
+            (
+                format!("BEGIN BATCH {first} IF v = 0; {second}; APPLY BATCH"),
+                format!("locks 2 partitions {VIEWS}, committed in two phases"),
+            ),
+            (
+                "BEGIN TRANSACTION SELECT v FROM k.t WHERE p = 1; COMMIT TRANSACTION".to_owned(),
+                "locks 1 partition, confirmed by a Raft read barrier".to_owned(),
+            ),
+        ] {
+            let explain = format!("EXPLAIN {statement}");
+            let rows = answer(cluster.node(1), &explain).await.unwrap();
+            let bytes = rows.into_iter().flatten().flatten().flatten();
+            let plan = String::from_utf8(bytes.collect()).unwrap();
+            assert!(plan.contains(&path), "{plan}");
+        }
+    });
+}
