@@ -93,6 +93,8 @@ fn only_a_failed_condition_needs_the_whole_collection(
         let (_network, members) = start(&[keyspace.as_str(), table.as_str()], is_finalized).await;
         let level = if options.is_empty() { All } else { Quorum };
         fill(&members[0], "s.t", 0..5, level).await;
+        // Simulated time stands still, so those writes may be later than the clock of the only replica.
+        tokio::time::sleep(Duration::from_secs(1)).await;
 
         let update = "UPDATE s.t SET v = 1, m[7] = 0x70 WHERE p = 1 IF m[7] = 0x07";
         let plan = analysis(&members[0], level, update).await;
