@@ -108,7 +108,7 @@ impl ConditionalUpdate {
             && !self.has_dependent_changes()
     }
 
-    /// Its conditions alone, with a read of only the elements that it tests or writes; `None` if that would save nothing.
+    /// Returns its conditions alone, with a read of only the elements that it tests or writes; `None` if that would save nothing.
     ///
     /// If they [hold](Self::holds) for the rows of that read, the update may be evaluated with those. Otherwise it needs
     /// its own read, because the client then gets the whole collections.

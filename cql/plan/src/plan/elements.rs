@@ -51,7 +51,7 @@ pub(crate) enum KeyOrder {
 }
 
 impl NamedElements {
-    /// Those of a read of these columns. `selected` tells what the result needs of a column, or `None` if it needs all.
+    /// The elements that a read of these columns needs. `selected` tells what the result needs of a column, or `None` if it needs all.
     pub(crate) fn of_read(
         table: &Table,
         columns: &ColumnSet,
@@ -186,7 +186,7 @@ impl ElementKey {
 }
 
 impl KeyOrder {
-    /// That of the keys of a collection, as [`cql_types::compare`] has it; `None` if a slice is scattered over its paths.
+    /// The order of a collection's keys, as [`cql_types::compare`] has it; `None` if a slice is scattered over its paths.
     fn of(ty: &CqlType) -> Option<Self> {
         let (CqlType::Map { key, .. } | CqlType::Set { element: key, .. }) = ty else {
             return None;

@@ -35,7 +35,7 @@ pub struct ForwardedRequest {
     pub statement: Bytes,
     /// It is declined unless it has its lock and its rows by then.
     pub lock_deadline: Deadline,
-    /// Its coordinator stops waiting then.
+    /// The time at which its coordinator stops waiting.
     pub deadline: Deadline,
 }
 

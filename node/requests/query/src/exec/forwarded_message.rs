@@ -36,7 +36,7 @@ pub(super) struct ForwardedStatement<'s> {
     pub(super) size_limits: [Option<u32>; 5],
     pub(super) keyspace: Option<&'s str>,
     pub(super) text: &'s str,
-    /// Those of the markers, and the results of the functions that were called before it was bound.
+    /// The values of the markers, and the results of the functions that were called before it was bound.
     pub(super) values: Vec<Bound<&'s [u8]>>,
 }
 
