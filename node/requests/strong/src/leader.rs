@@ -555,15 +555,7 @@ impl Leader {
             let error = WriteError::Overloaded(WriteCause::TabletQueueFull);
             return request.responder.respond(Err(Refusal::Failed(error)));
         }
-        let hidden = ConditionalResult::Applied {
-            has_newer_cells: true,
-        };
-        debug_assert!(
-            outcome != Outcome::Conditional(Ok(hidden)) || cx.bugs.any(),
-            "group {} has a row that its last write time {:?} does not cover",
-            scope.group,
-            scope.last_time
-        );
+        assert_no_newer_cells(&outcome, scope, cx);
         let Some((update, key)) = update.zip(request.operation.key()) else {
             return self.confirm(request, outcome, read_bytes, scope, cx);
         };
@@ -752,4 +744,17 @@ impl Leader {
                     .zip(self.unproposed.front())
                     .is_some_and(is_as_large)
     }
+}
+
+/// The last write time of a group covers all of its rows, so no stored cell hides a conditional write.
+fn assert_no_newer_cells(outcome: &Outcome, scope: &Scope<'_>, cx: &Context) {
+    let hidden = ConditionalResult::Applied {
+        has_newer_cells: true,
+    };
+    debug_assert!(
+        *outcome != Outcome::Conditional(Ok(hidden)) || cx.bugs.any(),
+        "group {} has a row that its last write time {:?} does not cover",
+        scope.group,
+        scope.last_time
+    );
 }
