@@ -98,7 +98,9 @@ pub enum WriteCause {
     #[error(transparent)]
     Shard(NoResponse),
     /// The owning shard did not admit it in time.
-    #[error("the shard is out of memory or disk space for writes; try again later")]
+    #[error(
+        "the shard is out of memory or disk space for writes, or its disk is too slow to keep up; try again later"
+    )]
     ShardFull,
     /// The same, with the last error of a flush or compaction, as storage reports it.
     #[error(
