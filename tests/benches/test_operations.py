@@ -48,7 +48,7 @@ def test_only_an_operation_that_touches_more_may_cost_ten_times_as_much():
     ]
 
 
-@pytest.mark.parametrize(("cassandra_us", "is_close"), [(25, True), (35, False)])
+@pytest.mark.parametrize(("cassandra_us", "is_close"), [(35, True), (45, False)])
 def test_cassandra_gets_the_long_warm_up_only_near_the_lowest_ratio(cassandra_us, is_close):
     figures, warm_ups = Figures([]), []
     for case in "first", "second":

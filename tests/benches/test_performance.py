@@ -62,8 +62,10 @@ NAMES = [each.name for each in MEASUREMENTS]
         "| Client p99 during the worst change | 6.00 ms |",
         "| Requests that failed during the changes | 0 |",
         "| A vector index of 384 dimensions | 100 | 30.5 | 0.3 |",
-        "Building the vector index on existing rows takes 60 µs of CPU for each row."
-        " Its serial share is 40.5 %, which includes reading the rows.",
+        (
+            "Building the vector index on existing rows takes 60 µs of CPU for each row."
+            " Its serial share is 40.5 %, which includes reading the rows."
+        ),
         "| Streaming to a fourth node | 5.00 | 4.00 | 40.0 |",
         "| 200 % | Messina | 200 | 100 | 0 | 100 | 0 | 10.0 | 10.0 |",
         "| 200 % | Cassandra | 200 | 0 | 0 | 200 | 0 | - | - |",
