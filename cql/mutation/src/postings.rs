@@ -26,7 +26,7 @@ use crate::row::{CellRef, CellValue, ColumnRef, RowRef};
 use crate::terms::{TERM_BYTES_MAX, analyze, encode_term};
 
 /// Changes whenever a value may get other terms; indexes are then built again. It follows the Unicode tables by itself: raise its
-/// first byte for another stemmer or analysis.
+/// first byte for another stemmer or analysis. Only that byte counts for an index whose analysis uses no such tables.
 pub const ANALYSIS_VERSION: u32 = u32::from_be_bytes([
     1,
     char::UNICODE_VERSION.0,

@@ -23,6 +23,16 @@ impl Analysis {
     pub fn is_identity(&self) -> bool {
         *self == Self::default()
     }
+
+    /// Whether another version of Unicode may give a text other terms.
+    #[must_use]
+    pub fn uses_unicode(&self) -> bool {
+        let without_split = Self {
+            tokenizer: Tokenizer::None,
+            ..*self
+        };
+        self.tokenizer == Tokenizer::Words || !without_split.is_identity()
+    }
 }
 
 /// How a text is split into terms.
@@ -88,4 +98,45 @@ impl Language {
         ("sv", Self::Swedish),
         ("tr", Self::Turkish),
     ];
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_whole_text_and_a_split_at_a_delimiter_use_no_unicode() {
+        let plain = Analysis::default();
+        let split = Analysis {
+            tokenizer: Tokenizer::Delimiter(','),
+            ..plain
+        };
+        for base in [plain, split] {
+            assert!(!base.uses_unicode());
+            for analysis in [
+                Analysis {
+                    tokenizer: Tokenizer::Words,
+                    ..base
+                },
+                Analysis {
+                    case: Case::Lower,
+                    ..base
+                },
+                Analysis {
+                    normalizes: true,
+                    ..base
+                },
+                Analysis {
+                    folds_to_ascii: true,
+                    ..base
+                },
+                Analysis {
+                    stems: Some(Language::German),
+                    ..base
+                },
+            ] {
+                assert!(analysis.uses_unicode(), "{analysis:?}");
+            }
+        }
+    }
 }

@@ -65,6 +65,25 @@ impl Indexes {
         ))
     }
 
+    /// Whether the index is known to have the same terms with any version of Unicode.
+    pub(crate) fn ignores_unicode(&self, id: IndexId) -> bool {
+        self.definition(id)
+            .is_some_and(|(_, index)| !index.analysis.uses_unicode())
+    }
+
+    /// Takes definitions, which tell whose marks are current in spite of another version of Unicode.
+    fn define(&mut self, tables: Vec<(Space, Arc<Table>)>) {
+        for (space, table) in tables {
+            for index in attached(&table).filter(|index| !index.analysis.uses_unicode()) {
+                let number = index.number;
+                if let Some(mark) = self.marks.get_mut(&IndexId { space, number }) {
+                    mark.ignore_unicode();
+                }
+            }
+            self.tables.insert(space, table);
+        }
+    }
+
     /// All attached indexes that have a definition.
     pub fn defined(&self) -> impl Iterator<Item = IndexId> {
         let tables = self.tables.iter();
@@ -237,7 +256,7 @@ impl IndexCatalog {
             .filter(|(_, table)| table.dependents.next_index > 0);
         let tables = Vec::from_iter(indexed);
         if !tables.is_empty() {
-            self.change(|indexes| indexes.tables.extend(tables));
+            self.change(|indexes| indexes.define(tables));
             self.was_defined.notify_waiters();
         }
     }

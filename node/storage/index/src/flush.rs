@@ -577,7 +577,9 @@ impl PostingsBuffer {
         write: &mut WriteEntry<'_>,
     ) -> Result<(), StorageError> {
         for (id, mark) in &self.marks {
-            write(&Mark::key(*id), mark.as_ref().map(Mark::encode).as_deref())?;
+            let ignores_unicode = self.indexes.ignores_unicode(*id);
+            let value = mark.as_ref().map(|mark| mark.encode(ignores_unicode));
+            write(&Mark::key(*id), value.as_deref())?;
         }
         for (id, mut changes) in std::mem::take(&mut self.changes) {
             let filters = &self.catalog.vectors.filters;

@@ -17,6 +17,14 @@ const LOGGER: &str = "node_storage::index::mark";
 
 const MARK_FORMAT: u8 = 68;
 
+/// The part of a version that holds for every index. The other bytes are versions of Unicode.
+const fn revision(version: u32) -> u8 {
+    version.to_be_bytes()[0]
+}
+
+/// What is stored for an index that uses no Unicode tables. Release 0.5 compares all four bytes, so they stay as it has them.
+const VERSION_WITHOUT_UNICODE: u32 = u32::from_be_bytes([revision(ANALYSIS_VERSION), 17, 18, 17]);
+
 /// The state of an index in a space.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mark {
@@ -104,7 +112,14 @@ impl Mark {
         }
     }
 
-    /// Whether its postings have the terms that this version computes.
+    /// Its index uses no Unicode tables, so it is current whichever ones the node had that stored it.
+    pub(crate) const fn ignore_unicode(&mut self) {
+        if revision(self.version) == revision(ANALYSIS_VERSION) {
+            self.version = ANALYSIS_VERSION;
+        }
+    }
+
+    /// Whether its postings have the terms that this version computes. A stored mark may be current only once its index is defined.
     #[inline]
     pub const fn is_current(&self) -> bool {
         self.version == ANALYSIS_VERSION
@@ -138,9 +153,14 @@ impl Mark {
     }
 
     /// Its value in the engine.
-    pub fn encode(&self) -> Vec<u8> {
+    pub fn encode(&self, ignores_unicode: bool) -> Vec<u8> {
+        let version = if ignores_unicode && self.is_current() {
+            VERSION_WITHOUT_UNICODE
+        } else {
+            self.version
+        };
         let mut out = vec![MARK_FORMAT];
-        out.extend(self.version.to_le_bytes());
+        out.extend(version.to_le_bytes());
         for from in [&self.build_from, &self.sweep_from] {
             out.push(from.is_some().into());
             from.iter().for_each(|from| put_bytes(from, &mut out));
@@ -168,10 +188,17 @@ impl Mark {
     }
 
     /// The mark in a snapshot; `None` if it has none that can be read.
-    pub fn read(reader: &Reader, id: IndexId) -> Result<Option<Self>, StorageError> {
-        Ok(reader
-            .get(&Self::key(id))?
-            .and_then(|value| Self::decode(&value)))
+    pub fn read(
+        reader: &Reader,
+        id: IndexId,
+        ignores_unicode: bool,
+    ) -> Result<Option<Self>, StorageError> {
+        let value = reader.get(&Self::key(id))?;
+        let mut mark = value.and_then(|value| Self::decode(&value));
+        if ignores_unicode && let Some(mark) = &mut mark {
+            mark.ignore_unicode();
+        }
+        Ok(mark)
     }
 
     /// All marks of a snapshot. One that cannot be decoded counts as one of another version.
@@ -197,6 +224,36 @@ impl Mark {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The mark of a built index, as the engine holds it.
+    fn stored(version: [u8; 4]) -> Vec<u8> {
+        let version = u32::from_be_bytes(version).to_le_bytes();
+        [&[MARK_FORMAT][..], &version, &[0, 0]].concat()
+    }
+
+    #[test]
+    fn an_index_without_unicode_stays_built_and_keeps_the_bytes_of_release_0_5() {
+        // The release, and its source built by a later and by an earlier Rust.
+        for version in [[1, 17, 18, 17], [1, 18, 18, 17], [1, 16, 18, 17]] {
+            let mut mark = Mark::decode(&stored(version)).unwrap();
+            assert!(!mark.is_current());
+            assert_eq!(mark.encode(false), stored(version));
+            mark.ignore_unicode();
+            assert!(mark.is_built());
+            assert_eq!(mark.encode(true), stored([1, 17, 18, 17]));
+            assert_eq!(mark.encode(false), stored(ANALYSIS_VERSION.to_be_bytes()));
+        }
+    }
+
+    #[test]
+    fn another_revision_outdates_an_index_without_unicode_too() {
+        for version in [[0; 4], [2, 17, 18, 17]] {
+            let mut mark = Mark::decode(&stored(version)).unwrap();
+            mark.ignore_unicode();
+            assert!(!mark.is_current());
+            assert_eq!(mark.encode(true), stored(version));
+        }
+    }
 
     #[test]
     fn concurrent_changes_keep_progress_unless_it_is_undone() {

@@ -262,7 +262,8 @@ impl IndexSnapshot {
                 return Ok(false);
             }
             if built != Some(id) {
-                let mark = Mark::read(&self.reader, id)?.filter(|_| !indexes.must_rebuild(id));
+                let mark = Mark::read(&self.reader, id, indexes.ignores_unicode(id))?;
+                let mark = mark.filter(|_| !indexes.must_rebuild(id));
                 if mark.as_ref().is_some_and(Mark::is_built) {
                     built = Some(id);
                 } else if !mark.is_some_and(|mark| mark.covers(&segment.entry_bounds().1)) {

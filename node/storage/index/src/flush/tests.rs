@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_types::{Space, Token};
+use cql_schema::{Analysis, Case, ColumnId, Index, IndexClass, IndexTarget, OptionMap, Table};
+use cql_types::{CqlType, Space, Token};
 use node_env::InjectedBugs;
 use node_layout::key::{SpaceToken, first_key};
 
@@ -94,6 +95,43 @@ fn a_build_that_starts_over_forgets_what_was_built_ahead() {
     finish(restart);
     finish(slice_up_to(&catalog, 0));
     assert_eq!(mark(&catalog), Mark::stale_from(&key(0)));
+}
+
+#[test]
+fn a_mark_of_release_0_5_stays_built_unless_its_index_uses_unicode() {
+    let stored = [68, 17, 18, 17, 1, 0, 0];
+    for (case, is_kept) in [(Case::Keep, true), (Case::Lower, false)] {
+        let table = Table::builder("ks", "t").partition_key("pk", CqlType::Text);
+        let mut table = table.build().unwrap();
+        table.dependents.next_index = 1;
+        table.dependents.indexes.push(Index {
+            name: "i".into(),
+            number: ID.number,
+            column: ColumnId::PartitionKey(0),
+            unique: Vec::new(),
+            target: IndexTarget::Whole,
+            class: IndexClass::Sai,
+            analysis: Analysis {
+                case,
+                ..Analysis::default()
+            },
+            options: OptionMap::default(),
+            table: None,
+        });
+        let budget = IndexBudget {
+            buffer_bytes: 1 << 20,
+            flush_workers: 1,
+            vector_cache_bytes: 1 << 20,
+        };
+        let marks = BTreeMap::from([(ID, Mark::decode(&stored).unwrap())]);
+        let catalog = IndexCatalog::new(marks, budget);
+        catalog.define([(ID.space, Arc::new(table))]);
+        assert_eq!(mark(&catalog).is_built(), is_kept);
+        assert_eq!(
+            mark(&catalog).encode(catalog.load().ignores_unicode(ID)),
+            stored
+        );
+    }
 }
 
 #[test]

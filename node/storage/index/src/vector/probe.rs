@@ -173,7 +173,10 @@ impl UnflushedVectors {
         let (index, mut spaces) = (self.index, Vec::new());
         for space in self.spaces {
             let id = space.id;
-            if !space.is_current || !Mark::read(&reader, id)?.is_some_and(|mark| mark.is_built()) {
+            // Vectors are not analyzed, so they ignore the version of Unicode.
+            if !space.is_current
+                || !Mark::read(&reader, id, true)?.is_some_and(|mark| mark.is_built())
+            {
                 return Ok(Err(Unusable::Building));
             }
             let (Some(sets), Some(uncoded)) = (space.sets, read_uncoded(&reader, id)?) else {
