@@ -6,6 +6,7 @@ use std::fmt;
 use cql_text::Lookalike;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, Deserializer, MapAccess, SeqAccess, Visitor};
+use serde_saphyr::granit_parser::{Event, Parser};
 use serde_saphyr::{NonFiniteFloatPolicy, Spanned};
 
 /// Bytes of an options file that we are prepared to read.
@@ -128,7 +129,11 @@ fn as_written(parsed: Spanned<Parsed>, source: &str) -> Node {
             // Only a tag makes a number of what stands in quotes, and then a number is meant.
             let text = written().filter(|text| !text.contains(['"', '\'', '\n']));
             let text = text.unwrap_or(&canonical).to_owned();
-            Node::Plain { text, canonical }
+            if is_wide_with_radix(&text, &canonical) {
+                Node::Text(text)
+            } else {
+                Node::Plain { text, canonical }
+            }
         }
         Parsed::Text(text) => Node::Text(text),
         Parsed::List(items) => Node::List(
@@ -146,6 +151,14 @@ fn as_written(parsed: Spanned<Parsed>, source: &str) -> Node {
             )
         }
     }
+}
+
+/// Beyond 64 bits, only decimal digits are a number. Hexadecimal ones are more likely a key.
+fn is_wide_with_radix(text: &str, canonical: &str) -> bool {
+    let prefix = text.trim_start_matches(['+', '-']).get(..2);
+    matches!(prefix, Some("0x" | "0X" | "0o" | "0O" | "0b" | "0B"))
+        && canonical.parse::<i64>().is_err()
+        && canonical.parse::<u64>().is_err()
 }
 
 struct ParsedVisitor;
@@ -179,6 +192,15 @@ impl<'de> Visitor<'de> for ParsedVisitor {
 
     fn visit_u64<E>(self, value: u64) -> Result<Parsed, E> {
         Ok(Parsed::Canonical(value.to_string()))
+    }
+
+    // Without these two, the error would repeat the digits, which may be a password.
+    fn visit_i128<E>(self, value: i128) -> Result<Parsed, E> {
+        Ok(Parsed::Canonical((value as f64).to_string()))
+    }
+
+    fn visit_u128<E>(self, value: u128) -> Result<Parsed, E> {
+        Ok(Parsed::Canonical((value as f64).to_string()))
     }
 
     fn visit_f64<E>(self, value: f64) -> Result<Parsed, E> {
@@ -232,6 +254,7 @@ pub(crate) fn parse(file: impl AsRef<[u8]>) -> Result<Vec<Entry>, String> {
     if is_blank(&text) {
         return Ok(Vec::new());
     }
+    let text = with_standard_tags(&text)?;
     let read: BTreeMap<String, Spanned<Parsed>> =
         from_str(&text).map_err(|error| explained(&text, &error))?;
     let mut entries: Vec<Entry> = read
@@ -261,8 +284,60 @@ pub(crate) fn parse_value(text: &str) -> Result<Node, String> {
     if is_blank(&text) {
         return Ok(Node::Null);
     }
+    let text = with_standard_tags(&text)?;
     let parsed = from_str(&text).map_err(|error| error.without_snippet().to_string())?;
     Ok(as_written(parsed, &text))
+}
+
+/// The tags that mean the same with one `!` as with two. The parser knows only the latter, and ignores the former.
+const STANDARD_TAGS: [&str; 7] = ["binary", "bool", "float", "int", "null", "str", "timestamp"];
+
+/// The text with `!!binary` for `!binary`, and so on. Its lines stay where they are.
+fn with_standard_tags(text: &str) -> Result<String, String> {
+    let (mut out, mut rest) = (String::with_capacity(text.len()), text);
+    // What is no YAML is reported when the result is read.
+    for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
+        let Event::Scalar {
+            value,
+            tag: Some(tag),
+            ..
+        } = event
+        else {
+            continue;
+        };
+        let local = tag.suffix_in_namespace("!");
+        let is_local = local.is_some();
+        let name = local.or_else(|| tag.suffix_in_namespace("tag:yaml.org,2002:"));
+        let Some(name) = name.filter(|name| STANDARD_TAGS.contains(&name.trim_start_matches('!')))
+        else {
+            continue;
+        };
+        let (start, bare) = (
+            span.tag_start().unwrap_or(span.start),
+            name.trim_start_matches('!'),
+        );
+        let line = start.line();
+        if bare == "null" && !matches!(&*value, "" | "~" | "null" | "Null" | "NULL") {
+            return Err(format!(
+                "line {line}: a value follows the tag `null`; remove the value to mean null, or else the tag"
+            ));
+        }
+        if !is_local && bare == name {
+            continue;
+        }
+        let at = start
+            .byte_offset()
+            .and_then(|at| at.checked_sub(text.len() - rest.len()));
+        let parts = at.and_then(|at| rest.split_at_checked(at));
+        let written = format!("!{bare}");
+        let Some((before, after)) = parts.filter(|(_, after)| after.starts_with(&written)) else {
+            return Err(format!("line {line}: write the tag as `!!{bare}`"));
+        };
+        out.push_str(before);
+        out.push('!');
+        rest = after;
+    }
+    Ok(out + rest)
 }
 
 fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, serde_saphyr::Error> {
@@ -375,6 +450,68 @@ mod tests {
             shown.iter().any(|line| line.ends_with("e = 7 (a string)")),
             "{shown:?}"
         );
+    }
+
+    fn value_of(written: &str) -> Node {
+        let mut entries = parse(format!("é: !str é\na: {written}\n")).unwrap();
+        let value = entries.pop().unwrap().value;
+        assert_eq!(parse_value(written).unwrap(), value, "{written}");
+        value
+    }
+
+    fn plain(text: &str, canonical: &str) -> Node {
+        Node::Plain {
+            text: text.to_owned(),
+            canonical: canonical.to_owned(),
+        }
+    }
+
+    #[test]
+    fn integers_beyond_64_bits_keep_their_digits() {
+        for (text, canonical) in [
+            ("100000000000000000001", "100000000000000000000"),
+            ("-100000000000000000001", "-100000000000000000000"),
+            ("0x10", "16"),
+        ] {
+            assert_eq!(value_of(text), plain(text, canonical));
+        }
+        let key = "0x10000000000000001";
+        assert_eq!(value_of(key), Node::Text(key.to_owned()));
+    }
+
+    #[test]
+    fn standard_tags_need_only_one_exclamation_mark() {
+        let text = |text: &str| Node::Text(text.to_owned());
+        for (written, value) in [
+            ("!binary aGk=", text("hi")),
+            ("!!binary aGk=", text("hi")),
+            ("!str", text("")),
+            ("!str 010", text("010")),
+            ("!int '5'", plain("5", "5")),
+            ("!bool 'true'", plain("true", "true")),
+            ("!null", Node::Null),
+            ("[!str 1, !str 2]", Node::List(vec![text("1"), text("2")])),
+            ("'!binary aGk='", text("!binary aGk=")),
+            ("!other x", text("x")),
+        ] {
+            assert_eq!(value_of(written), value, "{written}");
+        }
+    }
+
+    #[test]
+    fn a_tag_that_cannot_keep_its_meaning_is_refused_without_its_value() {
+        for (tag, remedy) in [
+            ("!null", "remove the value"),
+            ("!!null", "remove the value"),
+            ("!<!binary>", "write the tag as `!!binary`"),
+        ] {
+            let error = parse(format!("a: 1\nb: {tag} secret\n")).unwrap_err();
+            assert!(error.starts_with("line 2: "), "{error}");
+            assert!(
+                error.contains(remedy) && !error.contains("secret"),
+                "{error}"
+            );
+        }
     }
 
     #[test]
