@@ -19,7 +19,7 @@ use node_env::{
 use node_storage::{
     LostRange, SNAPSHOT_ENGINE_EXTENSION, Storage, piece_format, read_known_engine_name,
 };
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::catalog::{Names, SavedRange, SavedTable};
 use crate::cell_expiry::ExpiryCounts;
@@ -334,7 +334,7 @@ impl Snapshots {
     /// Writes the manifests that cannot be read again, from memory. Blocks.
     fn rewrite_damaged_manifests(&self) {
         for tag in self.tags_with_prefix("") {
-            let _alone = self.saving.lock();
+            let alone = self.saving.lock();
             let is_damaged = match self.read_file(&self.path(&tag, "manifest")) {
                 Ok(bytes) => decode_document::<Manifest>(&bytes).is_err(),
                 Err(error) => error.kind != FileErrorKind::NotFound,
@@ -348,6 +348,8 @@ impl Snapshots {
                     "the manifest of a snapshot is damaged; rewriting it"
                 );
             }
+            // A snapshot that is being saved must not wait for all manifests.
+            MutexGuard::unlock_fair(alone);
         }
     }
 
@@ -499,9 +501,10 @@ impl Snapshots {
                 if new.catalog.tables.is_empty() {
                     this.remove(&old.tag)?;
                 } else if new.catalog.tables.len() < old.catalog.tables.len() {
-                    let _saving = this.saving.lock();
+                    let saving = this.saving.lock();
                     this.write_manifest(&new)?;
                     this.register(&Arc::new(new));
+                    MutexGuard::unlock_fair(saving);
                 } else {
                     continue;
                 }

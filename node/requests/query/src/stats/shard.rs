@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use cql_types::{TableId, WriteTime};
 use node_env::polls::{LongPoll, PollStats};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use slab::Slab;
 
 use super::failures::{Failure, Failures};
@@ -127,6 +127,8 @@ impl ShardStats {
                 .statements
                 .retain(|_, statement| statement.stats.description.table != Some(table));
             self.generation.fetch_add(1, Ordering::Relaxed);
+            // The shard waits for this lock to record a request.
+            MutexGuard::unlock_fair(recorded);
         }
     }
 }
