@@ -37,6 +37,12 @@ const USES: &[&str] = &[
     "return \"\" + java.time.Instant.parse(b) + java.time.ZoneId.of(b);",
 ];
 
+#[test]
+fn the_first_alternative_wins_also_behind_a_common_reluctant_prefix() {
+    let body = r#"return b.replaceAll(a, "<$0>");"#;
+    assert_eq!(run(body, "a*?b|a*?a", "aab", 0), Ok("<aab>".to_owned()));
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
