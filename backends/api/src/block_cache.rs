@@ -73,7 +73,7 @@ pub struct Sharding {
 /// Blocks of type `V` by their file `F` and their offset in it, hashed by `S`.
 pub struct ShardedCache<F, V, S> {
     blocks: Arc<Cache<(F, u64), V, ByLength, S>>,
-    /// It replaces the ghosts of `blocks`, whose number each resize would round down.
+    /// It replaces the ghosts of `blocks`, which remember only evicted blocks, and so cannot keep a scan out.
     ghosts: GhostCache,
     inserted_bytes: AtomicU64,
     defragmentation: Mutex<Defragmentation>,
