@@ -2,17 +2,17 @@
 
 import json
 import re
-import shutil
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, ClassVar, Protocol
 
 from harness import machine
-from harness.process import BenchmarkError, Command, require, run
+from harness.process import BenchmarkError, Command, run
 from messina import Node
 from messina.loopback import PORT_OPTIONS
 
+from versus import jdk
 from versus.install import CASSANDRA_VERSION
 from versus.options import Options
 
@@ -126,12 +126,7 @@ class Cassandra:
     overrides: Mapping[str, object] = field(default_factory=dict)
 
     def version(self) -> str:
-        require("java", "JDK 17")
-        output = run("java -version", ["java", "-version"], Path.cwd(), 60)
-        found = re.search(r'version "(17\b[^"]*)"', output)
-        if not found:
-            raise BenchmarkError(f"{shutil.which('java')} is not JDK 17; put one first in PATH")
-        return f"Cassandra {self.release} (JDK {found[1]}, G1)"
+        return f"Cassandra {self.release} (JDK {jdk.version(jdk.home())}, G1)"
 
     def configure(self, options: Options, node: int, directory: Path) -> Command:
         command = self.jvm(options, directory, self.settings(options, node))
@@ -144,7 +139,7 @@ class Cassandra:
         # JSON is YAML.
         (directory / "cassandra.yaml").write_text(json.dumps(settings))
         (directory / "logback.xml").write_text(LOGBACK)
-        command = ["java", f"-Xms{options.memory}m", f"-Xmx{options.memory}m"]
+        command = [str(jdk.home() / "bin/java"), f"-Xms{options.memory}m", f"-Xmx{options.memory}m"]
         # On one CPU the JVM would choose the serial collector; Cassandra 5.0 ships with G1.
         command += ["-XX:+UseG1GC", "-XX:MaxGCPauseMillis=300", "-XX:+AlwaysPreTouch"]
         # A compiler thread that exits takes its CPU time with it, and the warm-up reads that.

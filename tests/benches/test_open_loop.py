@@ -115,7 +115,8 @@ def test_a_load_is_repeated_while_the_generator_lags_and_then_void(lags_s, laten
     assert ["`20 %` is void" in error for error in run.errors] == [True] * is_void
 
 
-def test_the_servers_have_their_default_timeouts(tmp_path):
+def test_the_servers_have_their_default_timeouts(tmp_path, monkeypatch):
+    monkeypatch.setattr("versus.jdk.home", lambda: tmp_path)
     options = plan.BENCHMARK.parse([], [0, 1])
     flags = Messina(Path(), plan.BENCHMARK.messina_overrides).flags(options)
     assert not [name for name in flags if "request_timeout" in name]

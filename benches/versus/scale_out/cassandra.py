@@ -7,8 +7,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar
 
-from harness.process import Child, Command, require, run
+from harness.process import Child, Command, run
 
+from versus import jdk
 from versus.options import Options
 from versus.scale_out.data import KEYSPACE, REPLICAS, SMALL_TABLE
 from versus.servers import LOGBACK, SKIP_GOSSIP_WAIT, Cassandra
@@ -26,9 +27,8 @@ BOOTSTRAP_LOGGER = '<logger name="org.apache.cassandra.service.StorageService" l
 
 
 def compile_programs(server: Cassandra, directory: Path) -> None:
-    require("javac", "JDK 17")
     sources = sorted(Path(__file__).parent.glob("*.java"))
-    javac: Command = ["javac", "-proc:none", "-cp", server.jars / "*", "-d", directory, *sources]
+    javac: Command = [jdk.home() / "bin/javac", "-proc:none", "-cp", server.jars / "*", "-d", directory, *sources]
     run("javac", javac, directory, PREPARE_TIMEOUT_S)
 
 
