@@ -21,7 +21,7 @@ class Counts:
     allocations: float
 
     @classmethod
-    def median(cls, runs: Sequence["Counts"]) -> "Counts":
+    def median(cls, runs: Sequence[Counts]) -> Counts:
         return cls(median_low(run.instructions for run in runs), median_low(run.allocations for run in runs))
 
 
@@ -32,7 +32,7 @@ class Baseline:
     cases: Mapping[str, Counts]
 
     @classmethod
-    def read(cls, path: Path) -> "Baseline":
+    def read(cls, path: Path) -> Baseline:
         try:
             document = json.loads(path.read_text())
             cases = {name: Counts(**counts) for name, counts in document["cases"].items()}

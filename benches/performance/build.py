@@ -39,7 +39,7 @@ class Build:
             name: hashlib.sha256(path.read_bytes()).hexdigest() for name, path in self.files.items()
         }
 
-    def copy_to(self, directory: Path) -> "Build":
+    def copy_to(self, directory: Path) -> Build:
         """Copies the files, so that a later `cargo build` cannot replace them during a run."""
         copies = {name: directory / name for name in self.files}
         for name, copy in copies.items():

@@ -8,9 +8,10 @@ from pathlib import Path
 
 from harness.process import progress, require, run
 
+# Not the latest release, because the goldens and the published figures are of this one.
 CASSANDRA_VERSION = "5.0.8"
 LATTE_VERSION = "0.29.0"
-MATPLOTLIB_VERSION = "3.10.7"
+MATPLOTLIB_VERSION = "3.11.2"
 
 DOWNLOAD_TIMEOUT_S = 20 * 60
 COMPILE_TIMEOUT_S = 2 * 60 * 60
@@ -69,11 +70,13 @@ def matplotlib() -> Path:
     return python(f"matplotlib-{MATPLOTLIB_VERSION}", f"matplotlib=={MATPLOTLIB_VERSION}")
 
 
-def python(name: str, *packages: str) -> Path:
+def python(name: str, *packages: str, interpreter: str = sys.executable) -> Path:
     """The interpreter of a virtual environment with these packages."""
 
     def create_venv(home: Path) -> None:
-        run("venv", [sys.executable, "-m", "venv", home], home, DOWNLOAD_TIMEOUT_S)
+        require(interpreter, "that version of Python")
+        # In the checkout, so that its .python-version applies.
+        run("venv", [interpreter, "-m", "venv", home], Path(__file__).parent, DOWNLOAD_TIMEOUT_S)
         run("pip", [home / "bin/pip", "install", *packages], home, DOWNLOAD_TIMEOUT_S)
 
     return cached(name, create_venv) / "bin/python"
@@ -81,7 +84,7 @@ def python(name: str, *packages: str) -> Path:
 
 def cached(name: str, install: Callable[[Path], None]) -> Path:
     cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "messina/versus"
-    home = cache / name
+    home = cache.absolute() / name
     marker = home / "installed"
     if not marker.exists():
         progress(f"installing {name} into {cache}")

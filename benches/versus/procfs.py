@@ -32,7 +32,7 @@ class Usage:
     # On Messina's threads that exist once for each node.
     serial_cpu_s: float = 0
 
-    def cpu_s_since(self, before: "Usage") -> float:
+    def cpu_s_since(self, before: Usage) -> float:
         """Leaves out the JIT compiler."""
         return self.cpu_s - before.cpu_s - (self.jit_cpu_s - before.jit_cpu_s)
 

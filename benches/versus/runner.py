@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, is_dataclass, replace
 from functools import cached_property
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from harness import cargo, machine
 from harness.process import BenchmarkError, progress, require
@@ -20,19 +20,17 @@ from versus.options import Options, add_flags, quick_defaults
 from versus.report import BACKGROUND_UTILIZATION_MAX, TRIAL
 from versus.servers import Baseline, Cassandra, Messina, Server
 
-O = TypeVar("O", bound=Options)
-
 
 @dataclass(frozen=True)
-class Step(Generic[O]):
+class Step[O: Options]:
     """Cases that share their nodes. `measure` is called once if any is chosen, and measures those that are."""
 
     cases: Sequence[str]
-    measure: Callable[["Run[O]"], None]
+    measure: Callable[[Run[O]], None]
 
 
 @dataclass(frozen=True)
-class Benchmark(Generic[O]):
+class Benchmark[O: Options]:
     # The first word of its command line, and the name of its files.
     name: str
     description: str
@@ -91,7 +89,7 @@ class Benchmark(Generic[O]):
         return list(dict.fromkeys(case for name in names for case in self.groups.get(name, (name,))))
 
 
-class Run(Generic[O]):
+class Run[O: Options]:
     """What the steps of a benchmark share. Each server is built or installed on first use."""
 
     def __init__(self, benchmark: Benchmark[O], options: O, stack: contextlib.ExitStack) -> None:
@@ -204,7 +202,7 @@ class Run(Generic[O]):
         return output / f"{name}.json"
 
 
-def main(benchmark: Benchmark[O], arguments: Sequence[str]) -> int:
+def main[O: Options](benchmark: Benchmark[O], arguments: Sequence[str]) -> int:
     options = benchmark.parse(arguments, sorted(os.sched_getaffinity(0)))
     with contextlib.ExitStack() as stack:
         run = Run(benchmark, options, stack)

@@ -2,11 +2,8 @@
 
 from collections.abc import Callable, Sequence
 from statistics import fmean
-from typing import TypeVar
 
 from versus.results import Cost
-
-C = TypeVar("C", bound=Cost)
 
 TOLERANCE = 0.10
 # A JVM's figures can stand still for a long time while its compiler takes half of the CPU.
@@ -35,7 +32,7 @@ def is_steady(windows: Sequence[Cost]) -> bool:
     )
 
 
-def warm_up(run_window: Callable[[], C], windows_max: int) -> list[C]:
+def warm_up[C: Cost](run_window: Callable[[], C], windows_max: int) -> list[C]:
     windows: list[C] = []
     while len(windows) < windows_max and not is_steady(windows):
         windows.append(run_window())

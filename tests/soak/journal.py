@@ -6,9 +6,6 @@ from collections import Counter
 from collections.abc import Callable
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TypeVar
-
-T = TypeVar("T")
 
 # Seconds. Nothing is checked by its speed, so this only has to outlast an overloaded machine.
 HANG_TIMEOUT = 600
@@ -128,7 +125,7 @@ class Journal:
         if self.stopped.wait(seconds):
             raise Stopped
 
-    def until(self, what: str, attempt: Callable[[], T], pause: float = 1.0) -> T:
+    def until[T](self, what: str, attempt: Callable[[], T], pause: float = 1.0) -> T:
         """Repeats an attempt while it raises `NotYet`."""
         deadline, last = time.monotonic() + HANG_TIMEOUT, ""
         while True:

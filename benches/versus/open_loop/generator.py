@@ -44,7 +44,7 @@ class Tally:
     offered: int = 0
     errors: int = 0
     # Of the requests that have succeeded. The garbage collector need not visit an array.
-    latencies_s: "array[float]" = field(default_factory=lambda: array("d"))
+    latencies_s: array[float] = field(default_factory=lambda: array("d"))
 
 
 @dataclass

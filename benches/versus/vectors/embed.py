@@ -11,7 +11,7 @@ from pathlib import Path
 import numpy as np
 import onnxruntime
 from huggingface_hub import hf_hub_download
-from tokenizers import Tokenizer
+from tokenizers import Padding, Tokenizer
 
 MODEL = "Xenova/all-MiniLM-L6-v2"
 BATCH = 64
@@ -31,8 +31,7 @@ def glosses(archive: Path) -> list[tuple[int, str]]:
 
 def main(archive: Path, directory: Path) -> None:
     categories, texts = zip(*glosses(archive), strict=True)
-    tokenizer = Tokenizer.from_file(hf_hub_download(MODEL, "tokenizer.json"))
-    tokenizer.enable_padding()
+    tokenizer = Tokenizer.from_file(hf_hub_download(MODEL, "tokenizer.json")).compile()
     options = onnxruntime.SessionOptions()
     options.intra_op_num_threads = 1
     model = onnxruntime.InferenceSession(hf_hub_download(MODEL, "onnx/model_quantized.onnx"), options)
@@ -41,7 +40,7 @@ def main(archive: Path, directory: Path) -> None:
     order = np.argsort([len(text) for text in texts], kind="stable")
     for start in range(0, len(order), BATCH):
         rows = order[start : start + BATCH]
-        encoded = tokenizer.encode_batch([texts[row] for row in rows])
+        encoded = tokenizer.encode_batch([texts[row] for row in rows], padding=Padding())
         ids = np.array([one.ids for one in encoded], np.int64)
         mask = np.array([one.attention_mask for one in encoded], np.int64)
         inputs = {"input_ids": ids, "attention_mask": mask, "token_type_ids": np.zeros_like(ids)}

@@ -14,7 +14,7 @@ from versus.vectors.data import DIMENSION, SCRIPTS, TIMEOUT_S, Data
 from versus.vectors.measure import EQUAL_RECALL, LIMIT, Point, Results
 
 NAME = "FAISS"
-VERSION = "1.15.1"
+VERSION = "1.16.1"
 OPERATORS = {"=": operator.eq, "<=": operator.le}
 
 
