@@ -37,7 +37,7 @@ RUNS = (
 def measure(binary: Path, is_settled: Callable[[dict[str, Counts]], bool]) -> dict[str, list[Counts]]:
     """The counts of each case. A run is repeated unless its first counts are settled."""
     require("valgrind", "valgrind")
-    require("cc", "a C compiler")
+    require("cc", "GCC 16")
     cases: dict[str, list[Counts]] = {}
     with tempfile.TemporaryDirectory(prefix=PREFIX) as root:
         library = compile_library(Path(root))
@@ -57,7 +57,7 @@ def measure(binary: Path, is_settled: Callable[[dict[str, Counts]], bool]) -> di
 def compile_library(directory: Path) -> Path:
     """The library that gives a program the same times and random bytes in each run."""
     library, sources = directory / "steady.so", sorted(Path(__file__).parent.glob("*.c"))
-    run("cc", ["cc", "-O2", "-shared", "-fPIC", "-o", library, *sources, "-ldl"], directory, TIMEOUT_S)
+    run("cc", ["cc", "-std=c23", "-O2", "-shared", "-fPIC", "-o", library, *sources, "-ldl"], directory, TIMEOUT_S)
     return library
 
 

@@ -13,15 +13,14 @@
 
 typedef long (*Syscall)(long, ...);
 
-pid_t gettid(void);
-pid_t getpid(void);
+pid_t gettid();
+pid_t getpid();
 
 // The measured thread has a sequence of its own, which does not depend on when the others draw.
 static _Atomic uint64_t measured_state = 1, other_state = UINT64_MAX / 3;
 
 // SplitMix64.
-ssize_t getrandom(void *buffer, size_t length, unsigned flags) {
-    (void)flags;
+ssize_t getrandom(void *buffer, size_t length, unsigned) {
     _Atomic uint64_t *state = gettid() == getpid() ? &measured_state : &other_state;
     for (size_t at = 0; at < length; at++) {
         uint64_t word = *state += 0x9e3779b97f4a7c15;

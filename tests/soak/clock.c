@@ -10,9 +10,9 @@
 
 static const volatile int64_t *offset;
 
-__attribute__((constructor)) static void map_offset(void) {
+__attribute__((constructor)) static void map_offset() {
   int file = open(getenv("SOAK_CLOCK"), O_RDONLY);
-  void *mapped = mmap(NULL, sizeof *offset, PROT_READ, MAP_SHARED, file, 0);
+  void *mapped = mmap(nullptr, sizeof *offset, PROT_READ, MAP_SHARED, file, 0);
   if (mapped == MAP_FAILED) abort();
   close(file);
   offset = mapped;

@@ -115,7 +115,7 @@ class Nodes:
         self._addresses, self._numbers = itertools.cycle(addresses), itertools.count(1)
         self._clock_library = directory / "clock.so"
         source = Path(__file__).with_name("clock.c")
-        subprocess.run(["cc", "-shared", "-fPIC", "-O2", "-o", self._clock_library, source, "-ldl"], check=True)
+        subprocess.run(["cc", "-std=c23", "-shared", "-fPIC", "-O2", "-o", self._clock_library, source, "-ldl"], check=True)
         self.location.mkdir()
         self.set_keys([secrets.token_hex(32)])
         self.password, self._token = secrets.token_hex(16), secrets.token_hex(32)

@@ -36,12 +36,11 @@ static off_t image_bytes;
 static int64_t delay_ns;
 static volatile sig_atomic_t is_slow;
 
-static void toggle_delay(int signal) {
-    (void)signal;
+static void toggle_delay(int) {
     is_slow = !is_slow;
 }
 
-static int64_t now_ns(void) {
+static int64_t now_ns() {
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
     return (int64_t)now.tv_sec * NS_PER_S + now.tv_nsec;
@@ -55,7 +54,7 @@ static void reply(uint64_t unique, int error, void *body, size_t size) {
     if (writev(device, parts, 2) < 0 && errno != ENOENT) err(1, "failed to reply");
 }
 
-static void answer_due_reads(void) {
+static void answer_due_reads() {
     static char data[TRANSFER_MAX];
     for (; head < tail && waiting[head % WAITING_MAX].due_ns <= now_ns(); head++) {
         struct waiting_read *read = &waiting[head % WAITING_MAX];
@@ -108,7 +107,7 @@ static void handle(struct fuse_in_header *header) {
     case FUSE_INTERRUPT:
         break;
     default:  // The kernel takes this for success in FLUSH and FSYNC.
-        reply(header->unique, ENOSYS, NULL, 0);
+        reply(header->unique, ENOSYS, nullptr, 0);
     }
 }
 
@@ -137,7 +136,7 @@ int main(int count, char **arguments) {
         } else if (errno == EAGAIN) {
             int64_t left_ns = head < tail ? waiting[head % WAITING_MAX].due_ns - now_ns() : NS_PER_S;
             struct timespec timeout = {left_ns / NS_PER_S, left_ns % NS_PER_S};
-            if (left_ns > 0) ppoll(&(struct pollfd){.fd = device, .events = POLLIN}, 1, &timeout, NULL);
+            if (left_ns > 0) ppoll(&(struct pollfd){.fd = device, .events = POLLIN}, 1, &timeout, nullptr);
         } else if (errno != EINTR && errno != ENOENT) {
             err(1, "failed to read a request");
         }

@@ -75,7 +75,7 @@ def check_requirements() -> None:
     for path in "/dev/fuse", "/dev/loop-control":
         if not Path(path).exists():
             raise BenchmarkError(f"slow-disk needs {path}")
-    require("cc", "a C compiler")
+    require("cc", "GCC 16")
     require("mkfs.ext4", "e2fsprogs")
     for program in "losetup", "findmnt", "setpriv":
         require(program, "util-linux")
@@ -91,7 +91,7 @@ def mounted(size_bytes: int, latency_us: int) -> Iterator[Device]:
 
         _unshare_mounts()
         execute("mount", "--make-rprivate", "/")
-        execute("cc", "-O2", "-o", "delay_fs", Path(__file__).with_name("delay_fs.c"))
+        execute("cc", "-std=c23", "-O2", "-o", "delay_fs", Path(__file__).with_name("delay_fs.c"))
         image, delayed, mount_point = root / "image", root / "delayed", root / "disk"
         with image.open("wb") as file:
             file.truncate(size_bytes)
