@@ -114,7 +114,7 @@ func transactions(session *gocql.Session) {
 // Prints where each read goes, for ../routing.py.
 func routedReads(session *gocql.Session) {
 	keys, _ := strconv.Atoi(os.Getenv("DIALOGUE_ROUTED_KEYS")) // None if unset.
-	for key := 0; key < keys; key++ {
+	for key := range keys {
 		iter := session.Query("SELECT name FROM dialogue_go.t WHERE pk = ?", key).Iter()
 		must(iter.Close())
 		fmt.Println("routed", key, iter.Host().ConnectAddress())
@@ -140,7 +140,7 @@ func main() {
 	} {
 		must(session.Query(statement).Exec())
 	}
-	for ck := 0; ck < 100; ck++ {
+	for ck := range 100 {
 		must(session.Query("INSERT INTO dialogue_go.t (pk, ck, name, tags, m) VALUES (?, ?, ?, ?, ?)",
 			1, ck, fmt.Sprintf("name %d", ck), []string{"b", "a"}, map[string]int{"x": ck}).Exec())
 	}
