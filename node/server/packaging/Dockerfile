@@ -2,7 +2,7 @@
 #
 #   docker build -f node/server/packaging/Dockerfile -t messina --build-arg MESSINA_COMMIT=$(git rev-parse HEAD) .
 #   docker run -p 127.0.0.1:9042:9042 -v messina:/var/lib/messina messina
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 # The copy has no repository, so the commit that `--version` shows comes from outside.
