@@ -1,10 +1,4 @@
 //! Clusters of real processes on loopback, with a real driver: nodes are killed under load, and nothing acknowledged is lost.
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a test may stop at the first surprise and talks to who started it"
-)]
 
 mod availability;
 mod backup;

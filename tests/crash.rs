@@ -4,12 +4,6 @@
 //! Checked after each: acknowledged writes are there, nothing that was read has disappeared, rows are not torn, batches are whole, the schema is what was agreed.
 //!
 //! `MESSINA_CRASH_ROUNDS=200` runs more rounds, `MESSINA_CRASH_SEED=7` other ones; what is written depends on the seed, the moment of the kill on the machine too.
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a test may stop at the first surprise and talks to who started it"
-)]
 
 mod configuration;
 mod encryption;

@@ -9,11 +9,6 @@
 //! Ask a Cassandra for the others with `roles_ --test-threads 1`, its caches of roles off and no pause between changes of a password.
 //! That drops all its roles but the superuser.
 //! Where answers differ on purpose, the statement says so and `docs/guide/compatibility.md` explains it.
-#![expect(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "a test may stop at the first surprise and talks to who started it"
-)]
 
 mod log;
 mod matrix;

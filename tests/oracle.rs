@@ -13,9 +13,6 @@
 //! Transactions need Cassandra 6, so `MESSINA_ORACLE_SEEDS=transactions` records them apart, in `answers_transactions.txt`.
 
 #![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
     clippy::disallowed_methods,
     reason = "a test may stop at the first surprise, talks to who started it, and keeps a file of the repository"
 )]

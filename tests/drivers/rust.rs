@@ -2,11 +2,6 @@
 //!
 //! The test starts a node, runs the smoke test, restarts the node with another number of shards and looks at what stayed.
 //! `MESSINA_DIALOGUE_AGAINST=host:port` runs the smoke test against a server that runs already; it speaks nothing that only one server understands.
-#![expect(
-    clippy::unwrap_used,
-    clippy::print_stdout,
-    reason = "a test may stop at the first surprise and talks to who started it"
-)]
 
 mod basics;
 mod concurrency;

@@ -17,12 +17,6 @@
 //!
 //! `MESSINA_SIM_SEEDS=1000` runs so many seeds, `MESSINA_SIM_SEED=17` runs one and, with `--nocapture`, prints every statement and answer;
 //! `RUST_LOG=debug` adds what the node says.
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a test may stop at the first surprise and talks to who started it"
-)]
 
 mod actor;
 mod amplification;

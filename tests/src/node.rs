@@ -693,10 +693,6 @@ impl Node {
 }
 
 impl Drop for Node {
-    #[expect(
-        clippy::print_stderr,
-        reason = "a failing test shows the log of its node"
-    )]
     fn drop(&mut self) {
         if let Some(process) = &mut self.process {
             // The process may have ended by itself; there is nobody to tell in a destructor.

@@ -9,11 +9,6 @@
 //! | Users with unique names | The index and the view never differ from their base |
 //!
 //! A violation is a panic.
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "a test stops at the first violation"
-)]
 
 mod bank;
 mod context;

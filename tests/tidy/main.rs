@@ -1,11 +1,6 @@
 //! The rules that no compiler checks: which crate may know which, how long a file may be, which words and calls are banned, who has a module doc.
 //!
 //! Each rule is a function from the tree to a list of findings; a finding names the file, the line and the remedy.
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "a test may stop at the first surprise"
-)]
 
 mod bugs;
 mod builds;

@@ -136,13 +136,11 @@ fn key(number: u32, last: u8) -> [u8; 30] {
 fn value(number: u32) -> [u8; VALUE_BYTES] {
     let mut state = u64::from(number) | 1 << 40;
     let mut value = [b'v'; VALUE_BYTES];
-    for chunk in value.chunks_exact_mut(16) {
+    for chunk in value.as_chunks_mut::<16>().0 {
         state = state
             .wrapping_mul(6_364_136_223_846_793_005)
             .wrapping_add(1_442_695_040_888_963_407);
-        if let Some(place) = chunk.first_chunk_mut() {
-            *place = state.to_be_bytes();
-        }
+        chunk[..8].copy_from_slice(&state.to_be_bytes());
     }
     value
 }

@@ -35,7 +35,7 @@ pub(crate) struct MergingScan {
     /// The runs of the group that may have keys within the bounds, the newest first.
     sources: Vec<Source>,
     /// The sources that have not ended, the nearest first. For one key, newer ones come first.
-    order: SmallVec<[usize; 16]>,
+    order: SmallVec<usize, 16>,
     /// So many of `order` are on the current key. They move on only when the next one is asked for,
     /// since the value is lent.
     taken: usize,
@@ -270,7 +270,7 @@ impl MergingScan {
             }
             self.sources.push(Source::new(at, positions));
         }
-        let mut order: SmallVec<_> = (0..self.sources.len()).collect();
+        let mut order: SmallVec<_, _> = (0..self.sources.len()).collect();
         order.sort_unstable_by(|left, right| self.compare(group, *left, *right));
         (self.order, self.group) = (order, Some(Arc::clone(group)));
         Ok(true)

@@ -53,8 +53,8 @@ fn hash(number: usize) -> usize {
 fn load(file: &[u8], count: usize, is_sorted: bool) -> (Vec<Vec<f32>>, Vec<Vec<f32>>) {
     let floats =
         |row: &[u8]| Vec::from_iter(row.as_chunks().0.iter().map(|one| f32::from_le_bytes(*one)));
-    let rows = file[NPY_HEADER_BYTES..].chunks_exact(DIMENSION * 4);
-    let mut real = Vec::from_iter(rows.map(|row| rotate(&floats(row))));
+    let (rows, _) = file[NPY_HEADER_BYTES..].as_chunks::<{ DIMENSION * 4 }>();
+    let mut real = Vec::from_iter(rows.iter().map(|row| rotate(&floats(row))));
     let queries = Vec::from_iter((0..QUERIES).map(|at| real.remove(hash(at) % real.len())));
     let mut vectors = Vec::from_iter((0..count).map(|at| {
         let (base, other) = (at % real.len(), (at + 1 + hash(at) % 64) % real.len());

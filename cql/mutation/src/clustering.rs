@@ -230,8 +230,8 @@ enum SliceList {
     Many(Arc<[Slice]>),
 }
 
-impl From<SmallVec<[Slice; 1]>> for SliceList {
-    fn from(mut slices: SmallVec<[Slice; 1]>) -> Self {
+impl From<SmallVec<Slice, 1>> for SliceList {
+    fn from(mut slices: SmallVec<Slice, 1>) -> Self {
         match slices.len() {
             0 | 1 => Self::Few(slices.pop()),
             _ => Self::Many(slices.into_vec().into()),
@@ -263,7 +263,7 @@ impl Slices {
     #[must_use]
     pub fn new(slices: impl IntoIterator<Item = Slice>) -> Self {
         let slices = slices.into_iter();
-        let mut slices: SmallVec<[Slice; 1]> =
+        let mut slices: SmallVec<Slice, 1> =
             slices.filter(|slice| slice.start < slice.end).collect();
         slices.sort_by(|a, b| a.start.cmp(&b.start));
         slices.dedup_by(|next, last| {
@@ -304,7 +304,7 @@ impl Slices {
 
     pub(crate) fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         let count = reader.count(2).or_truncated("the number of slices")?;
-        let mut slices: SmallVec<[Slice; 1]> = SmallVec::with_capacity(count);
+        let mut slices: SmallVec<Slice, 1> = SmallVec::with_capacity(count);
         for _ in 0..count {
             let start = ClusteringKey::new(reader.bytes().or_truncated("the start of a slice")?);
             let end = ClusteringKey::new(reader.bytes().or_truncated("the end of a slice")?);

@@ -253,7 +253,7 @@ impl ConditionalUpdate {
 pub(crate) struct FoundRows<'r> {
     static_row: Option<RowRef<'r>>,
     /// Ascending by clustering key.
-    rows: smallvec::SmallVec<[(&'r [u8], RowRef<'r>); 2]>,
+    rows: smallvec::SmallVec<(&'r [u8], RowRef<'r>), 2>,
 }
 
 impl<'r> FoundRows<'r> {

@@ -176,7 +176,6 @@ const SUBCOMMANDS: &[Subcommand] = &[
 
 /// Runs the subcommand that the arguments name. Without one, it runs the node that arguments, environment and
 /// configuration file describe, until it is told to stop. The option `backend` names one of the `engines`.
-#[must_use]
 #[warn(missing_docs, reason = "this function is part of the stable API")]
 pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     cql_demo::end_with_demo();

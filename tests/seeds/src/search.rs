@@ -1,8 +1,4 @@
 //! The search for a seed that detects an injected bug, and the file of the seeds that were found.
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test cannot go on without its recorded seed"
-)]
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;

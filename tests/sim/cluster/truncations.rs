@@ -92,7 +92,7 @@ async fn run_scenario(seed: u64) {
     let written = RefCell::new(BTreeSet::new());
     let clients = members.iter().map(async |member| {
         let mut rng = SeededRng::new(seed).fork(&format!("client {}", member.number));
-        for key in i32::from(member.number) << 20.. {
+        for key in i32::from(member.number) << 20..=i32::MAX {
             if member.insert(One, "k.t", key).await.is_ok() {
                 written.borrow_mut().insert(key);
             }

@@ -1,7 +1,6 @@
 //! The feed and the CDC log of `k.t`, as a client sees them.
 #![expect(
     clippy::missing_panics_doc,
-    clippy::unwrap_used,
     reason = "a test stops at the first surprise"
 )]
 

@@ -6,3 +6,6 @@ pub mod fast_paths;
 pub mod fault_injection;
 pub mod machine;
 pub mod tablets;
+
+// It only turns on features, so cargo would take it for unused.
+use workspace_hack as _;

@@ -2,9 +2,7 @@
 //!
 //! The runtime must be a local one whose time is paused.
 #![expect(
-    clippy::indexing_slicing,
     clippy::missing_panics_doc,
-    clippy::unwrap_used,
     reason = "a test stops at the first surprise"
 )]
 

@@ -1,7 +1,6 @@
 //! The tablets of `k.t` in a simulated cluster, and what must hold of all tablets and spaces.
 #![expect(
     clippy::missing_panics_doc,
-    clippy::unwrap_used,
     reason = "a test stops at the first surprise"
 )]
 

@@ -35,7 +35,7 @@ impl PinBudget {
     pub(super) fn try_acquire(&self, bytes: u64) -> bool {
         let add = |used: u64| Some(used + bytes).filter(|used| *used <= self.limit);
         self.used
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, add)
             .is_ok()
     }
 

@@ -213,7 +213,7 @@ impl<'a> Index<'a> {
         let (start, end) = (self.suffix_end(block - 1), self.suffix_end(block));
         let word = u64::from_be_bytes(*self.suffixes.get(start..)?.first_chunk()?);
         let length = end.wrapping_sub(start).clamp(1, 8);
-        Some(word & u64::MAX << (64 - 8 * length)).filter(|_| start < end)
+        (start < end).then_some(word & u64::MAX << (64 - 8 * length))
     }
 
     /// The separator before a block; `None` for the first, and behind the last.

@@ -66,7 +66,7 @@ impl OpenFiles {
         let take = |free: usize| free.checked_sub(1);
         let taken = self
             .free_pins
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, take);
         if taken.is_ok() {
             if slot.set(Arc::clone(file)).is_err() {
                 self.free_pins.fetch_add(1, Ordering::Relaxed);

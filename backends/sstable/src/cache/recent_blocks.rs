@@ -20,7 +20,7 @@ type Entry = (u64, u64, Bytes);
 #[derive(Default)]
 pub(crate) struct RecentBlocks {
     /// The oldest block comes first.
-    blocks: Mutex<SmallVec<[Entry; 2]>>,
+    blocks: Mutex<SmallVec<Entry, 2>>,
     /// Whether the snapshot has read any block, even one that it did not keep.
     has_read: AtomicBool,
 }

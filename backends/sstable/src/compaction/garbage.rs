@@ -37,7 +37,7 @@ pub(super) fn worthwhile(
         CompactionStrategy::Disabled => return None,
         CompactionStrategy::Tiered { .. } => None,
         CompactionStrategy::TimeWindow { window_seconds, .. } => {
-            Some(window_seconds).filter(|_| scene.strategy.segments(group).len() > 1)
+            (scene.strategy.segments(group).len() > 1).then_some(window_seconds)
         }
     };
     let sstables = group.summaries();

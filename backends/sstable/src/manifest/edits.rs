@@ -95,7 +95,7 @@ pub(super) fn encode_snapshot(version: &Version) -> Vec<u8> {
 }
 
 /// A file, and its SSTables by ascending offsets.
-type KnownFile = (Arc<DataFile>, SmallVec<[Arc<PhysicalSstable>; 1]>);
+type KnownFile = (Arc<DataFile>, SmallVec<Arc<PhysicalSstable>, 1>);
 
 /// Builds a version from records, without touching the disk.
 pub(super) struct Replay<'a> {

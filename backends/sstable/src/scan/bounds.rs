@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use crate::table::Lookup;
 use crate::version::{Group, Loss, Version};
 
-type Key = SmallVec<[u8; 64]>;
+type Key = SmallVec<u8, 64>;
 
 /// The keys from `start` up to, and without, `end`.
 pub(crate) struct Bounds {
@@ -23,19 +23,19 @@ pub(crate) struct Bounds {
 impl Bounds {
     pub(crate) fn new(start: Bound<&[u8]>, end: Bound<&[u8]>, direction: Direction) -> Self {
         let successor = |key| {
-            let mut key = Key::from_slice(key);
+            let mut key = Key::from(key);
             key.push(0);
             key
         };
         Self {
             start: match start {
-                Bound::Included(key) => Key::from_slice(key),
+                Bound::Included(key) => Key::from(key),
                 Bound::Excluded(key) => successor(key),
                 Bound::Unbounded => Key::new(),
             },
             end: match end {
                 Bound::Included(key) => Some(successor(key)),
-                Bound::Excluded(key) => Some(Key::from_slice(key)),
+                Bound::Excluded(key) => Some(Key::from(key)),
                 Bound::Unbounded => None,
             },
             direction,
@@ -72,10 +72,10 @@ impl Bounds {
     pub(super) fn skip_through(&mut self, key: &[u8]) {
         match self.direction {
             Direction::Forward => {
-                self.start = Key::from_slice(key);
+                self.start = Key::from(key);
                 self.start.push(0);
             }
-            Direction::Reverse => self.end = Some(Key::from_slice(key)),
+            Direction::Reverse => self.end = Some(Key::from(key)),
         }
     }
 
@@ -88,9 +88,9 @@ impl Bounds {
         let touched = losses.iter().filter(|loss| self.meets(loss, extractor));
         match self.direction {
             Direction::Forward => (touched.min_by_key(|loss| &loss.start))
-                .inspect(|loss| self.end = Some(Key::from_slice(&loss.start))),
+                .inspect(|loss| self.end = Some(Key::from(&loss.start[..]))),
             Direction::Reverse => (touched.max_by_key(|loss| &loss.end))
-                .inspect(|loss| self.start = Key::from_slice(&loss.end)),
+                .inspect(|loss| self.start = Key::from(&loss.end[..])),
         }
     }
 

@@ -48,7 +48,7 @@ pub(super) struct Expander<'t> {
 }
 
 /// The cells of a primary key.
-type Key = SmallVec<[Cell; 4]>;
+type Key = SmallVec<Cell, 4>;
 
 impl<'t> Expander<'t> {
     /// `log` has the columns of the log of this version of `base`.
@@ -82,7 +82,7 @@ impl<'t> Expander<'t> {
         out.clear();
         let (options, update) = (record.header.options, &record.update);
         let partition = self.partition_cells(record.key, out);
-        let mut rows = SmallVec::<[_; 1]>::new();
+        let mut rows = SmallVec::<_, 1>::new();
         for (name, row) in named_rows(update) {
             let key = self.key_cells(&partition, name, row, out)?;
             rows.push((name, row, key, record.old_rows.get(&name.cloned())));
@@ -253,7 +253,7 @@ impl<'t> Expander<'t> {
                 .as_ref()
                 .is_none_or(|all| all.binary_search(&number).is_ok())
         };
-        let mut live = SmallVec::<[ColumnNumber; 16]>::new();
+        let mut live = SmallVec::<ColumnNumber, 16>::new();
         for (number, cells) in row.cells().filter(|(number, _)| is_shown(*number)) {
             if let Some(column) = self.column(number, &cells)?
                 && set_value(column, &cells, image.now, out)

@@ -95,7 +95,7 @@ impl LogRows {
         let start = |index| self.starts.get(index).copied().unwrap_or(self.cells.len());
         let cells = self.cells.get(start(index)..start(index + 1));
         let cells = cells.unwrap_or_default().iter();
-        let mut values: SmallVec<[(ColumnNumber, &[u8]); 16]> = cells
+        let mut values: SmallVec<(ColumnNumber, &[u8]), 16> = cells
             .map(|(number, at)| (*number, self.values.get(at.clone()).unwrap_or_default()))
             .chain(more.iter().copied())
             .collect();

@@ -35,7 +35,7 @@ pub struct Candidates<'c> {
     /// The places of the command's keys; empty for a range of tokens.
     places: BTreeMap<&'c PartitionKey, usize>,
     /// The rows of each, in any order and not unique; `None` is a whole partition.
-    partitions: BTreeMap<Rank, Option<SmallVec<[ClusteringKey; 1]>>>,
+    partitions: BTreeMap<Rank, Option<SmallVec<ClusteringKey, 1>>>,
     /// The partition and the row up to which every source has looked; without a row, all of the partition.
     reach: Option<(Rank, Option<ClusteringKey>)>,
 }

@@ -147,7 +147,7 @@ impl WantedMerge<'_> {
     }
 
     fn add_elements(&mut self, number: ColumnNumber, versions: &[ColumnVersion<'_>]) {
-        let mut sources = SmallVec::<[ElementSource<'_>; 8]>::new();
+        let mut sources = SmallVec::<ElementSource<'_>, 8>::new();
         let mut own = None::<Deletion>;
         for (column, version) in versions.iter().filter(|(column, _)| column.is_complex()) {
             if let Some(complex) = column.complex() {

@@ -4,7 +4,7 @@
 
 use cql_schema::{Column, ColumnNumber, IndexTarget, Table, View};
 use cql_types::{CqlType, Seconds};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use super::change::RowChange;
 use super::row::{element_path, element_tombstone, expiry_bytes, is_void, without_value};
@@ -15,7 +15,7 @@ use crate::row::{CellRef, CellValue, ColumnRef, RowBuf, RowBuilder, RowRef};
 #[derive(PartialEq, Eq)]
 pub(super) struct Term<'a> {
     /// A key, a value, or both.
-    pub(super) values: SmallVec<[&'a [u8]; 2]>,
+    pub(super) values: SmallVec<&'a [u8], 2>,
     hidden_path: [u8; 8],
 }
 
@@ -97,13 +97,13 @@ impl IndexedElements<'_> {
             self.target == IndexTarget::Keys || matches!(self.column.ty, CqlType::Set { .. });
         let (values, hidden_path) = match cell.value {
             CellValue::Live(_) | CellValue::Expired if is_path => {
-                (smallvec![path], element_path(&[path]))
+                (SmallVec::from([path]), element_path(&[path]))
             }
             CellValue::Live(value) => (
                 match self.target {
-                    IndexTarget::Entries => smallvec![path, value],
+                    IndexTarget::Entries => SmallVec::from([path, value]),
                     IndexTarget::Whole | IndexTarget::Keys | IndexTarget::Values => {
-                        smallvec![value]
+                        SmallVec::from([value])
                     }
                 },
                 element_path(&[path, value, &expiry_bytes(cell)]),

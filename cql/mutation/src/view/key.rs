@@ -12,7 +12,7 @@ use super::change::RowChange;
 use crate::clustering::ClusteringKey;
 use crate::global_index::{IndexEntry, index_partition};
 
-type Values<'v> = SmallVec<[&'v [u8]; 6]>;
+type Values<'v> = SmallVec<&'v [u8], 6>;
 
 /// The primary key of a row. Keys sort as their table does.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -119,7 +119,7 @@ pub(super) fn clustering_values<'v>(
     }
     buffer.reserve(change.clustering.len() + 16);
     let mut decoder = ClusteringDecoder::new(base.clustering_types(), change.clustering);
-    let (mut places, mut start) = (SmallVec::<[_; 6]>::new(), 0);
+    let (mut places, mut start) = (SmallVec::<_, 6>::new(), 0);
     while decoder.next_into(buffer)? {
         places.push(std::mem::replace(&mut start, buffer.len())..buffer.len());
     }

@@ -109,10 +109,10 @@ pub(super) const fn without_value(cell: CellRef<'_>) -> CellRef<'_> {
 
 /// The path of a hidden element: a hash of what tells its base cell from all others that could have the same view row.
 pub(super) fn element_path(parts: &[&[u8]]) -> [u8; 8] {
-    let mut bytes = SmallVec::<[u8; 64]>::new();
+    let mut bytes = SmallVec::<u8, 64>::new();
     for part in parts {
-        bytes.extend_from_slice(&(part.len() as u64).to_le_bytes());
-        bytes.extend_from_slice(part);
+        bytes.extend_from_slice_copy(&(part.len() as u64).to_le_bytes());
+        bytes.extend_from_slice_copy(part);
     }
     let [a, b, c, d, e, f, g, h, ..] = digest_128(&bytes).to_le_bytes();
     [a, b, c, d, e, f, g, h]

@@ -289,9 +289,8 @@ impl StrongView {
         }
         let mut decoded = Vec::new();
         let of_clustering = clustering_values(&self.base, base, &mut decoded)?;
-        let of_partition = SmallVec::<[&[u8]; 4]>::from_iter(
-            base.key.components(self.base.partition_key().len())?,
-        );
+        let of_partition =
+            SmallVec::<&[u8], 4>::from_iter(base.key.components(self.base.partition_key().len())?);
         let values = columns.iter().map(|id| {
             let value = match *id {
                 ColumnId::PartitionKey(at) => *of_partition.get(usize::from(at))?,
@@ -300,7 +299,7 @@ impl StrongView {
             };
             Some((&self.base.column_by_id(*id)?.ty, value))
         });
-        let Some(values) = values.collect::<Option<SmallVec<[_; 4]>>>() else {
+        let Some(values) = values.collect::<Option<SmallVec<_, 4>>>() else {
             return Ok(None);
         };
         let entry = IndexEntry {

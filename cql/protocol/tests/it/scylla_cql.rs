@@ -14,11 +14,12 @@ use cql_protocol::{
 use cql_types::{Bound, CqlType, Uuid};
 use scylla_cql::frame::protocol_features::ProtocolFeatures;
 use scylla_cql::frame::request::batch::{Batch, BatchStatement, BatchType};
-use scylla_cql::frame::request::execute::ExecuteV2;
+use scylla_cql::frame::request::execute::Execute;
 use scylla_cql::frame::request::query::{PagingState, Query, QueryParameters};
 use scylla_cql::frame::request::register::Register;
 use scylla_cql::frame::request::{
-    DeserializableRequest, Prepare, RequestOpcode, RequestV2, SerializableRequest, Startup,
+    DeserializableRequest, Prepare, Request as TheirRequest, RequestOpcode, SerializableRequest,
+    Startup,
 };
 use scylla_cql::frame::response::error::{DbError, OperationType};
 use scylla_cql::frame::response::event::{
@@ -29,7 +30,7 @@ use scylla_cql::frame::response::result::{
 };
 use scylla_cql::frame::response::{Response as TheirResponse, ResponseOpcode};
 use scylla_cql::frame::server_event_type::EventType as TheirEventType;
-use scylla_cql::frame::types::SerialConsistency as TheirSerial;
+use scylla_cql::frame::types::{Consistency as TheirConsistency, SerialConsistency as TheirSerial};
 use scylla_cql::frame::{
     Compression as TheirCompression, SerializedRequest, parse_response_body_extensions,
 };
@@ -120,7 +121,7 @@ fn it_reads_our_errors() {
                 },
             ) => {
                 assert!(data_present);
-                assert_eq!(consistency, scylla_cql::Consistency::LocalQuorum);
+                assert_eq!(consistency, TheirConsistency::LocalQuorum);
             }
             (
                 ErrorKind::ReadFailure { .. },
@@ -185,28 +186,29 @@ fn it_reads_our_events() {
                 Some(format!("down {node}"))
             }
             TheirResponse::Event(Event::SchemaChange(change)) => match change {
-                SchemaChangeEvent::KeyspaceChange {
+                SchemaChangeEvent::Keyspace {
                     change_type,
                     keyspace_name,
                 } => Some(format!("{change_type:?} {keyspace_name}")),
-                SchemaChangeEvent::TableChange {
+                SchemaChangeEvent::Table {
                     change_type,
                     keyspace_name,
                     object_name,
                 } => Some(format!(
                     "{change_type:?} table {keyspace_name}.{object_name}"
                 )),
-                SchemaChangeEvent::TypeChange {
+                SchemaChangeEvent::Type {
                     change_type,
                     keyspace_name,
                     type_name,
                 } => Some(format!("{change_type:?} type {keyspace_name}.{type_name}")),
-                SchemaChangeEvent::FunctionChange { arguments, .. } => {
+                SchemaChangeEvent::Function { arguments, .. } => {
                     Some(format!("function {arguments:?}"))
                 }
-                SchemaChangeEvent::AggregateChange { arguments, .. } => {
+                SchemaChangeEvent::Aggregate { arguments, .. } => {
                     Some(format!("aggregate {arguments:?}"))
                 }
+                other => panic!("an unknown change: {other:?}"),
             },
             _ => None,
         })
@@ -373,7 +375,6 @@ fn it_reads_our_rows() {
             panic!("not rows")
         };
         assert!(!paging.finished());
-        let rows = rows.deserialize_metadata().unwrap();
         let found: Vec<(i32, Option<String>)> =
             rows.rows_iter().unwrap().collect::<Result<_, _>>().unwrap();
         let expected: Vec<(i32, Option<String>)> = (0..200)
@@ -421,7 +422,7 @@ const VALUES: [Bound<&'static [u8]>; 3] = [Bound::Value(&[0, 0, 0, 5]), Bound::N
 
 fn parameters() -> QueryParameters<'static> {
     QueryParameters {
-        consistency: scylla_cql::Consistency::LocalOne,
+        consistency: TheirConsistency::LocalOne,
         serial_consistency: Some(TheirSerial::Serial),
         timestamp: Some(77),
         page_size: Some(10),
@@ -457,7 +458,7 @@ fn we_read_its_requests() {
         assert_eq!(found.text, "SELECT");
         check_parameters(&found.parameters);
 
-        let execute = ExecuteV2 {
+        let execute = Execute {
             id: (&[4u8; 16][..]).into(),
             result_metadata_id: None,
             parameters: parameters(),
@@ -489,10 +490,11 @@ fn we_read_its_requests() {
                 },
             ]),
             batch_type: BatchType::Unlogged,
-            consistency: scylla_cql::Consistency::Two,
+            consistency: TheirConsistency::Two,
             serial_consistency: None,
             timestamp: Some(3),
             values: vec![SerializedValues::new(), values()],
+            routing_hint: None,
         };
         let frame = ours(&batch, compression);
         let Request::Batch(found) = Request::decode(&frame).unwrap() else {
@@ -547,7 +549,7 @@ fn it_reads_our_requests() {
         match opcode {
             RequestOpcode::Startup => {
                 assert_eq!(
-                    Startup::deserialize_with_features(body, &features())
+                    Startup::deserialize(body, &features())
                         .unwrap()
                         .options
                         .len(),
@@ -557,13 +559,13 @@ fn it_reads_our_requests() {
             RequestOpcode::Query | RequestOpcode::Execute | RequestOpcode::Batch
                 if !name.contains("names") =>
             {
-                let read = RequestV2::deserialize(body, opcode, &features())
+                let read = TheirRequest::deserialize(body, opcode, &features())
                     .unwrap_or_else(|error| panic!("{name}: {error}"));
                 assert!(body.is_empty(), "{name}");
                 let again = match read {
-                    RequestV2::Query(query) => query.to_bytes(),
-                    RequestV2::Execute(execute) => execute.to_bytes(),
-                    RequestV2::Batch(batch) => batch.to_bytes(),
+                    TheirRequest::Query(query) => query.to_bytes(),
+                    TheirRequest::Execute(execute) => execute.to_bytes(),
+                    TheirRequest::Batch(batch) => batch.to_bytes(),
                     _ => continue,
                 };
                 assert_eq!(

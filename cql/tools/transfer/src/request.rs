@@ -1,5 +1,6 @@
 //! Requests with values that are already bytes: retries, batches, and scans of token ranges.
 
+use std::borrow::Borrow;
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -91,7 +92,7 @@ impl SerializeRow for Bound<'_> {
 }
 
 pub(crate) async fn prepare(session: &Session, text: &str) -> Result<PreparedStatement, Error> {
-    let prepare = || async { Ok(session.prepare(text).await?) };
+    let prepare = || async { Ok::<_, ExecutionError>(session.prepare(text).await?) };
     let prepared = Retry(3).run(prepare).await;
     prepared.map_err(|error| {
         if has_unreadable_custom_type(&error) {
@@ -130,10 +131,12 @@ fn has_unreadable_custom_type(error: &ExecutionError) -> bool {
 pub(crate) async fn write(
     session: &Session,
     writes: &[(&PreparedStatement, Bound<'_>)],
-) -> Result<(), ExecutionError> {
+) -> Result<(), Box<ExecutionError>> {
     match writes {
-        [] => Ok(()),
-        [(statement, values)] => session.execute_unpaged(statement, values).await.map(drop),
+        [] => {}
+        [(statement, values)] => {
+            session.execute_unpaged(statement, values).await?;
+        }
         [(first, _), ..] => {
             let statements = writes
                 .iter()
@@ -142,9 +145,10 @@ pub(crate) async fn write(
             batch.set_consistency(first.get_consistency().unwrap_or_default());
             batch.set_request_timeout(first.get_request_timeout());
             let values: Vec<Bound<'_>> = writes.iter().map(|(_, values)| *values).collect();
-            session.batch(&batch, values).await.map(drop)
+            session.batch(&batch, values).await?;
         }
     }
+    Ok(())
 }
 
 /// The token of a partition key.
@@ -163,7 +167,10 @@ pub(crate) fn token<'a>(key: impl ExactSizeIterator<Item = &'a [u8]>) -> i64 {
 
 /// A number that tokens share if they have the same replicas and shards, and so belong into one batch.
 pub(crate) fn replicas(cluster: &ClusterState, keyspace: &str, table: &str, token: i64) -> u64 {
-    let replicas = cluster.get_token_endpoints(keyspace, table, Token::new(token));
+    let Ok(replicas) = cluster.try_get_token_endpoints(keyspace, table, Token::new(token)) else {
+        // The driver does not know the keyspace yet. Any node can coordinate a batch, so all tokens form one group.
+        return 0;
+    };
     let hashes = replicas.iter().map(|(node, shard)| {
         xxhash_rust::xxh3::xxh3_64_with_seed(node.host_id.as_bytes(), u64::from(*shard))
     });
@@ -244,14 +251,14 @@ impl Retry {
     }
 
     /// Repeats an idempotent request.
-    pub(crate) async fn run<T, F: Future<Output = Result<T, ExecutionError>>>(
+    pub(crate) async fn run<T, E: Borrow<ExecutionError>, F: Future<Output = Result<T, E>>>(
         self,
         request: impl Fn() -> F,
-    ) -> Result<T, ExecutionError> {
+    ) -> Result<T, E> {
         let mut attempt = 0;
         loop {
             match request().await {
-                Err(error) if self.again(attempt, &error).await => attempt += 1,
+                Err(error) if self.again(attempt, error.borrow()).await => attempt += 1,
                 result => return result,
             }
         }

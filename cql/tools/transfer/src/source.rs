@@ -7,6 +7,7 @@ use cql_client::{Environment, describe_failure};
 use cql_types::{CqlType, ListIter, MapIter, TupleIter, to_literal, validate};
 use scylla::client::session::Session;
 use scylla::deserialize::row::DeserializeRow;
+use scylla::errors::ExecutionError;
 use scylla::policies::load_balancing::{NodeIdentifier, SingleTargetLoadBalancingPolicy};
 use scylla::response::query_result::QueryRowsResult;
 use scylla::serialize::row::SerializeRow;
@@ -64,7 +65,8 @@ impl Cluster {
         }
         let (name, key) = (table.quoted(), key_condition(table, true));
         let text = format!("DELETE FROM {name} USING TIMESTAMP ? WHERE {key}");
-        let prepare = || async { Ok(self.session.prepare(text.as_str()).await?) };
+        let prepare =
+            || async { Ok::<_, ExecutionError>(self.session.prepare(text.as_str()).await?) };
         match Retry(3).run(prepare).await {
             Ok(_) => Ok(true),
             Err(error) if WriteOutcome::of(&error) == WriteOutcome::Refused => {
@@ -79,7 +81,7 @@ impl Cluster {
     /// Whether a query for the write times in a collection gives lists. Cassandra before 5.0 refuses it, or gives none.
     /// Any other failure is an error, because a copy that went on would lose those times and the TTLs.
     async fn selects_lists(&self, text: &str) -> Result<bool, Error> {
-        let prepare = || async { Ok(self.session.prepare(text).await?) };
+        let prepare = || async { Ok::<_, ExecutionError>(self.session.prepare(text).await?) };
         match Retry(3).run(prepare).await {
             Ok(probe) => {
                 let specs = probe.get_current_result_set_col_specs();

@@ -29,7 +29,7 @@ fn checksum(name: &str, blocks: &[u8]) -> u128 {
 }
 
 pub(crate) fn compress(raw: &[u8]) -> Vec<u8> {
-    let packed = lz4_flex::compress(raw);
+    let packed = lz4_flex::block::compress(raw);
     let mut block = Vec::with_capacity(8 + packed.len());
     block.extend(length_u32(raw.len()).to_le_bytes());
     block.extend(length_u32(packed.len()).to_le_bytes());
@@ -100,7 +100,7 @@ impl Blocks {
         if packed > self.0.len() || raw > RAW_BYTES_MAX.min(packed.saturating_mul(RATIO_MAX)) {
             return Err(damaged("a block has an invalid length"));
         }
-        match lz4_flex::decompress(&self.0.split_to(packed), raw) {
+        match lz4_flex::block::decompress(&self.0.split_to(packed), raw) {
             Ok(block) if block.len() == raw => Ok(Some(block)),
             Ok(_) | Err(_) => Err(damaged("a block cannot be decompressed")),
         }

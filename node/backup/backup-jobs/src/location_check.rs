@@ -21,7 +21,6 @@ const CONTENT: &[u8] = b"a test of this location\n";
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Takes the steps of a check with the credentials and keys of a node.
-#[must_use]
 pub fn location_checker(
     repositories: Repositories,
     states: Arc<Published<ClusterState>>,

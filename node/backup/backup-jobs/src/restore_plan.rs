@@ -305,7 +305,7 @@ async fn plan_base(
         match saved.get(&table.id) {
             Some(old) if old.truncation == table.truncation => {
                 // The rows of a table that kept changing may be of any version, and none has this ID.
-                let version = Some(old.version).filter(|_| root.has_whole(table.id));
+                let version = root.has_whole(table.id).then_some(old.version);
                 bases.insert(table.id, version.unwrap_or(Id(0)));
             }
             Some(old) if old.truncation > table.truncation => {

@@ -1,6 +1,7 @@
 //! The unit of a backup: some megabytes of one tablet replica, compressed and named by their checksum.
 //!
-//! Equal rows give equal bytes on any node and engine, which is what makes backups incremental.
+//! Equal rows give equal bytes on any node and engine, which is what makes backups incremental. Another release may
+//! compress them differently, and then stores them once more, so nothing else may depend on it.
 
 use bytes::{Buf as _, Bytes};
 use cql_mutation::Mutation;
@@ -83,7 +84,7 @@ impl Chunk {
             &first.0.to_le_bytes(),
             &last.0.to_le_bytes(),
             &raw_bytes.to_le_bytes(),
-            &lz4_flex::compress(raw),
+            &lz4_flex::block::compress(raw),
         ]
         .concat();
         let id = Id::checksum(out.split_at(CHECKED_FROM).1);
@@ -169,7 +170,10 @@ impl Chunk {
     /// It is damaged.
     pub fn decode(&self) -> Result<ExportChunk, FormatError> {
         self.verify()?;
-        let raw = lz4_flex::decompress(self.bytes.split_at(HEADER).1, self.info.raw_bytes as usize);
+        let raw = lz4_flex::block::decompress(
+            self.bytes.split_at(HEADER).1,
+            self.info.raw_bytes as usize,
+        );
         let mut raw = Bytes::from(raw.map_err(damaged)?);
         let mut rows = ExportChunk {
             rows: StoredRows::parse(take_part(&mut raw)?).map_err(damaged)?,

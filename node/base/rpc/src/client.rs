@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use slab::Slab;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use tokio::time::Instant;
 
 use crate::connection_error::ConnectionError;
@@ -79,7 +79,7 @@ pub(crate) struct ClientState<W> {
 }
 
 struct Call<W> {
-    requests: SmallVec<[SentRequest<W>; 1]>,
+    requests: SmallVec<SentRequest<W>, 1>,
     /// The number of requests to which the peer has not responded.
     unanswered: usize,
     due: Tick,
@@ -234,7 +234,7 @@ impl<W> ClientState<W> {
         self.pings_left = unused_pings_max(verb.class);
         self.unreported_calls += 1;
         let call = call_id(self.calls.insert(Call {
-            requests: smallvec![first],
+            requests: SmallVec::from([first]),
             unanswered: 1,
             due,
             is_overdue: false,

@@ -146,7 +146,7 @@ pub(crate) fn write(out: &mut BytesMut, header: Header, body: &[u8]) {
 /// Writes a frame, compressed if that is wanted and makes it shorter.
 pub(crate) fn pack(out: &mut BytesMut, header: Header, body: &[u8], compress: bool) {
     let packed = (compress && COMPRESSED.contains(&body.len()))
-        .then(|| lz4_flex::compress_prepend_size(body));
+        .then(|| lz4_flex::block::compress_prepend_size(body));
     match packed.filter(|packed| packed.len() < body.len()) {
         Some(packed) => write_flagged(out, header, LZ4, &packed),
         None => write(out, header, body),
@@ -158,7 +158,7 @@ fn unpack(packed: &[u8], body_max: usize) -> Option<Bytes> {
     if length > body_max.min(*COMPRESSED.end()) {
         return None;
     }
-    let body = lz4_flex::decompress(block, length).ok()?;
+    let body = lz4_flex::block::decompress(block, length).ok()?;
     (body.len() == length).then(|| body.into())
 }
 

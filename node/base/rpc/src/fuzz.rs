@@ -143,7 +143,8 @@ mod tests {
         for _ in 0..2_000 {
             let mut word = vec![0; 1 + rng.index(200)];
             rng.fill(&mut word);
-            let mut packed = lz4_flex::compress_prepend_size(&word.repeat(1 + rng.index(40)));
+            let mut packed =
+                lz4_flex::block::compress_prepend_size(&word.repeat(1 + rng.index(40)));
             let at = rng.index(packed.len());
             packed[at] ^= 1 << rng.below(8);
             packed.truncate(packed.len() - rng.index(2) * rng.index(packed.len()));

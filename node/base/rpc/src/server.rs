@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use hashbrown::HashMap;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::client::{CALL_OVERHEAD, TIMEOUT_MAX};
 use crate::connection_error::ConnectionError;
@@ -49,7 +49,7 @@ pub(crate) struct ServerState {
 }
 
 /// Each request's share of the window, which is 0 once it has its response.
-type Costs = SmallVec<[usize; 1]>;
+type Costs = SmallVec<usize, 1>;
 
 struct InFlightCall {
     sequence: u64,
@@ -147,7 +147,7 @@ impl ServerState {
             let timeout = Duration::from_millis(timeout.into()).min(TIMEOUT_MAX);
             match kind {
                 FrameKind::Request => {
-                    let costs = smallvec![frame.body.len() + CALL_OVERHEAD];
+                    let costs = SmallVec::from([frame.body.len() + CALL_OVERHEAD]);
                     let request_id = self.admit(call, costs, now + timeout)?;
                     let Some(verb) = verb::by_number(detail) else {
                         // A newer peer; it goes on with what both know.

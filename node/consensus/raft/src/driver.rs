@@ -478,7 +478,6 @@ impl Driver {
     }
 
     /// The groups that get ticks.
-    #[must_use]
     pub fn awake(&self) -> impl ExactSizeIterator<Item = GroupId> + '_ {
         self.awake.iter().copied()
     }

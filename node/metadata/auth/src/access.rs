@@ -481,7 +481,7 @@ impl Access {
                     .is_none_or(|table| table.is_index())
             }),
             Resource::Function(keyspace, signature) => {
-                Some(&*signature.name).filter(|_| !signature::exists(schema, keyspace, signature))
+                (!signature::exists(schema, keyspace, signature)).then_some(&*signature.name)
             }
             other => other
                 .keyspace()

@@ -211,11 +211,11 @@ impl CounterCoordinator {
     }
 
     /// The live replicas that are read: this node first, then its data center.
-    fn leaders(&self, state: &ShardView, mutation: &Mutation) -> SmallVec<[HostId; 3]> {
+    fn leaders(&self, state: &ShardView, mutation: &Mutation) -> SmallVec<HostId, 3> {
         let Some(route) = state.route(mutation.table) else {
             return SmallVec::new();
         };
-        let mut hosts: SmallVec<[HostId; 3]> = route
+        let mut hosts: SmallVec<HostId, 3> = route
             .read_hosts(mutation.token)
             .filter(|host| self.remote.is_up(state, *host))
             .collect();

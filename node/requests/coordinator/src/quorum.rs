@@ -15,7 +15,7 @@ use cql_types::{Consistency, HostId, Token, length_u32};
 use node_cluster::{ClusterNode, ClusterState, ReplicaSets, TabletReplica};
 use node_env::injected_bug;
 use node_replica::{ShardView, Unavailable};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 /// Where a response stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -43,10 +43,10 @@ pub(crate) struct Quorum {
     /// The replicas that the keyspace asks for.
     factor: u32,
     /// The responses that are needed of each set of replicas. `EACH_QUORUM` has one for each data center.
-    required: SmallVec<[u32; 2]>,
+    required: SmallVec<u32, 2>,
     /// Where the sets of the old replicas end, and those of the new ones begin.
     old_sets: usize,
-    replicas: SmallVec<[Voter; 3]>,
+    replicas: SmallVec<Voter, 3>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -120,14 +120,14 @@ impl Quorum {
         };
         // The other strategies know no data centers: all of their replicas are local.
         let local = per_dc.map(|_| local_dc);
-        let sets: SmallVec<[(Option<&str>, u32); 2]> = match (level, per_dc) {
-            (Consistency::Any | Consistency::One, _) => smallvec![(None, 1)],
-            (Consistency::Two, _) => smallvec![(None, 2)],
-            (Consistency::Three, _) => smallvec![(None, 3)],
-            (Consistency::All, _) => smallvec![(None, total.max(1))],
-            (Consistency::LocalOne, _) => smallvec![(local, 1)],
+        let sets: SmallVec<(Option<&str>, u32), 2> = match (level, per_dc) {
+            (Consistency::Any | Consistency::One, _) => SmallVec::from([(None, 1)]),
+            (Consistency::Two, _) => SmallVec::from([(None, 2)]),
+            (Consistency::Three, _) => SmallVec::from([(None, 3)]),
+            (Consistency::All, _) => SmallVec::from([(None, total.max(1))]),
+            (Consistency::LocalOne, _) => SmallVec::from([(local, 1)]),
             (Consistency::LocalQuorum | Consistency::LocalSerial, Some(per_dc)) => {
-                smallvec![(local, per_dc.get(local_dc).map_or(1, |rf| majority(*rf)))]
+                SmallVec::from([(local, per_dc.get(local_dc).map_or(1, |rf| majority(*rf)))])
             }
             (Consistency::EachQuorum, Some(per_dc)) if total > 0 => {
                 let used = per_dc.iter().filter(|(_, rf)| **rf > 0);
@@ -141,7 +141,7 @@ impl Quorum {
                 | Consistency::LocalSerial
                 | Consistency::EachQuorum,
                 _,
-            ) => smallvec![(None, majority(total))],
+            ) => SmallVec::from([(None, majority(total))]),
         };
         let replicas = replicas.into_iter().map(|(host, dc)| Voter {
             host,

@@ -89,7 +89,7 @@ impl<'s> Levels<'s> {
         let serving = nodes
             .filter(|(host, _)| serves(*host))
             .filter_map(|(host, node)| voter(host, node));
-        let serving: SmallVec<[_; 9]> = serving.collect();
+        let serving: SmallVec<_, 9> = serving.collect();
         let fails = |level, data_center: &str| {
             !Quorum::new(level, replication, data_center, serving.iter().copied()).is_reachable()
         };

@@ -31,9 +31,6 @@ const ENTRY_BYTES_MAX: u64 = CACHE_BYTES / 8;
 /// The bytes that an entry takes beside its key and its plan.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
 
-/// The cache remembers the hashes of half as many evicted entries, and prefers those that return.
-const ESTIMATED_ENTRIES: usize = 2_048;
-
 /// The longest text that is looked up, which bounds the buffers of a look-up.
 const TEXT_BYTES_MAX: usize = 64 << 10;
 
@@ -125,7 +122,6 @@ pub(crate) struct PlanCache {
 impl PlanCache {
     pub(crate) fn new(counters: Arc<RequestCounters>, fast_paths: FastPaths) -> Self {
         let entries = Cache::with(
-            ESTIMATED_ENTRIES,
             CACHE_BYTES,
             EntryBytes,
             DefaultHashBuilder::default(),

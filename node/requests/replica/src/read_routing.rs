@@ -36,7 +36,7 @@ pub enum Scope {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadHosts {
     /// They must reach the consistency level.
-    pub hosts: SmallVec<[HostId; 3]>,
+    pub hosts: SmallVec<HostId, 3>,
     /// So must these, while a tablet is written to two sets: else a value that one reader saw could leave with its replica.
     pub pending: Option<Box<[HostId]>>,
 }

@@ -634,7 +634,7 @@ impl Leader {
         let outcome = Outcome::Covered(self.last_time, scope.last);
         let earlier = std::mem::take(&mut self.unproposed);
         let batch = self.batch_for(ENTRY_OVERHEAD, cx.state.last_truncation([scope.table]), cx);
-        batch.fence = Some(fence).filter(|_| !injected_bug!(cx.bugs, FenceWithoutSchema));
+        batch.fence = (!injected_bug!(cx.bugs, FenceWithoutSchema)).then_some(fence);
         batch.waiters.push((None, request.responder, outcome));
         let mut own = std::mem::replace(&mut self.unproposed, earlier);
         self.unproposed.append(&mut own);

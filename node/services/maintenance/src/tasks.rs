@@ -40,7 +40,6 @@ pub struct TaskAdmin {
 
 impl TaskAdmin {
     /// Carries out [`node_api::AdminApi::operate`].
-    #[must_use]
     pub fn operate(&self, operation: Operation) -> BoxFuture<'static, Result<(), AdminError>> {
         let node = self.clone();
         Box::pin(async move {
@@ -85,7 +84,6 @@ impl TaskAdmin {
     }
 
     /// Carries out [`node_api::AdminApi::check_view`].
-    #[must_use]
     pub fn check_view(
         &self,
         keyspace: &str,

@@ -20,7 +20,7 @@ fn checksum_line(text: &[u8]) -> Vec<u8> {
             b' '
         }
     });
-    Vec::from_iter(bits.chain([b'\n']))
+    Vec::from_iter(bits.chain(*b"\n"))
 }
 
 /// The text of a file does not match its checksum.

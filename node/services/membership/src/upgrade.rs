@@ -95,7 +95,6 @@ impl UpgradeService {
     }
 
     /// Returns the operator's handle, and the task that serves it. This node counts as upgraded from then on.
-    #[must_use]
     pub fn start(self, group0: Group0Handle) -> (UpgradeHandle, LocalBoxFuture<'static, ()>) {
         let (sender, mut requests) = mpsc::channel::<Request>(REQUESTS_MAX);
         let task = async move {

@@ -24,6 +24,10 @@ use crate::tasks::{RepairJob, RestoreFailure};
 const CUTS_MAX: usize = 3;
 
 /// Restores all lost rows that have other replicas. Returns the last failure, if any.
+#[expect(
+    clippy::result_large_err,
+    reason = "it runs rarely, and waits for other nodes"
+)]
 pub(crate) async fn restore_all(
     local: &Participant,
     request: Option<&RepairJob>,

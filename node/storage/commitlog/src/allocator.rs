@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use encryption::FileKey;
 use node_env::{Env, FileError, FileErrorKind, Loop, LoopHandle, LoopPoll, Phase, Priority, Waker};
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::cipher::PURPOSE;
 use super::segment::{LogId, SegmentHeader, encode_key_block};
@@ -184,7 +184,7 @@ impl Loop for AllocatorLoop {
         for log in logs {
             let ample_bytes = log.options.segment_bytes * FREE_SEGMENTS_MIN * threads;
             let is_short = |disk: &dyn LogDisk| threads > 1 && disk.log_free_bytes() < ample_bytes;
-            let _turn = disk.as_deref().is_some_and(is_short).then(|| turn.lock());
+            let own_turn = disk.as_deref().is_some_and(is_short).then(|| turn.lock());
             if let Err(error) = log.allocate(disk.as_deref()) {
                 status = if status == AllocationState::Exhausted || log.is_full() {
                     AllocationState::Exhausted
@@ -192,6 +192,10 @@ impl Loop for AllocatorLoop {
                     AllocationState::Failing
                 };
                 allocation_error.get_or_insert(error);
+            }
+            // The logs of the other threads must not wait for all of this one's.
+            if let Some(own_turn) = own_turn {
+                MutexGuard::unlock_fair(own_turn);
             }
         }
         self.log_transition(status, allocation_error.as_ref());
@@ -263,7 +267,7 @@ impl SharedLog {
         let free_bytes = disk.log_free_bytes();
         let fits = |length: &u64| length.saturating_mul(FREE_SEGMENTS_MIN) <= free_bytes;
         let short = self.options.first_segment_bytes;
-        let whole = Some(length).filter(|_| !disk.is_full());
+        let whole = (!disk.is_full()).then_some(length);
         let mut lengths = whole.into_iter().chain([short.max(length_min)]);
         lengths.find(fits).unwrap_or_else(|| {
             let length = (short / BORROWED_SHARE).max(length_min);

@@ -76,7 +76,7 @@ pub fn shared_bytes(shared: &[SharedValue]) -> usize {
 }
 
 /// Frames, or one with long values, in the order in which they are written.
-pub fn chunks<'a>(frames: &'a [u8], shared: &'a [SharedValue]) -> SmallVec<[&'a [u8]; 3]> {
+pub fn chunks<'a>(frames: &'a [u8], shared: &'a [SharedValue]) -> SmallVec<&'a [u8], 3> {
     let mut chunks = SmallVec::new();
     let mut written = 0;
     for value in shared {

@@ -7,7 +7,7 @@ use cql_types::{PartitionKey, Space, Token};
 use smallvec::SmallVec;
 
 /// Rows of one partition; mostly one.
-pub type RowKeys = SmallVec<[ClusteringKey; 1]>;
+pub type RowKeys = SmallVec<ClusteringKey, 1>;
 
 /// The candidates in one partition.
 #[derive(Debug)]

@@ -30,7 +30,7 @@ const SPACE_BYTES: usize = size_of::<u32>();
 pub const ENTRY_POSTINGS_BYTES_MAX: usize = 4 << 20;
 
 /// A position, or a term and a position. One of usual length allocates nothing.
-pub type ShortKey = SmallVec<[u8; 40]>;
+pub type ShortKey = SmallVec<u8, 40>;
 
 /// One index in one space.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -256,7 +256,7 @@ mod tests {
         let (key, value) = posting();
         for _ in 0..20_000 {
             let [key, value, part, mark] =
-                [&key, &value, &part, &Mark::stale().encode()].map(|bytes| {
+                [&key, &value, &part, &Mark::stale().encode(false)].map(|bytes| {
                     let mut bytes = bytes.clone();
                     let at = rng.index(bytes.len());
                     match rng.below(3) {
@@ -267,7 +267,7 @@ mod tests {
                     bytes
                 });
             let _ = (RowKey::of_entry(&table, &part), IndexId::of_key(&key));
-            assert!(Mark::decode(&mark).is_none_or(|found| found.encode() == mark));
+            assert!(Mark::decode(&mark).is_none_or(|found| found.encode(false) == mark));
             let Some(StoredPosting { posting, position }) = StoredPosting::parse(&key, &value)
             else {
                 continue;

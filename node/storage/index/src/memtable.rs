@@ -209,10 +209,10 @@ impl MemtablePostings {
                     self.in_flush.puts += in_flush;
                     self.in_flush.deletes += in_flush;
                     let mut entry = ShortKey::with_capacity(posting.term.len() + position_bytes);
-                    entry.extend_from_slice(posting.term);
+                    entry.extend_from_slice_copy(posting.term);
                     position
                         .iter()
-                        .for_each(|part| entry.extend_from_slice(part));
+                        .for_each(|part| entry.extend_from_slice_copy(part));
                     let bytes = ENTRY_BYTES + if entry.spilled() { entry.capacity() } else { 0 };
                     if set.insert(entry, posting.term.len()).is_none() {
                         self.bytes += bytes;

@@ -99,7 +99,7 @@ impl<'a> RangeSearch<'a> {
                 }
             }
             for set in segment.sets(self.lookup) {
-                let mut from = ShortKey::from_slice(&terms.start);
+                let mut from = ShortKey::from(&terms.start[..]);
                 while self.add_unflushed(set, &mut from, &terms.end, meter)? {
                     if !self.goes_on(meter).await? {
                         return Ok(None);
@@ -149,6 +149,8 @@ impl<'a> RangeSearch<'a> {
             return Ok(false);
         };
         from.clone_from(next);
+        // The next batch may follow at once, and a write of the shard waits for this lock.
+        parking_lot::MutexGuard::unlock_fair(set);
         Ok(true)
     }
 
@@ -170,7 +172,7 @@ impl<'a> RangeSearch<'a> {
         if position < start || is_late || self.segment.is_behind(position) {
             return Ok(());
         }
-        if self.positions.insert(ShortKey::from_slice(position)) {
+        if self.positions.insert(ShortKey::from(position)) {
             self.bytes += position.len();
         }
         while (self.positions.len() > self.wanted || self.bytes > BYTES_MAX)

@@ -96,7 +96,7 @@ impl SpaceToken {
 }
 
 /// The key of one entry, for a look-up or a change. One of usual length allocates nothing.
-pub type EntryKey = SmallVec<[u8; ENTRY_KEY_BYTES]>;
+pub type EntryKey = SmallVec<u8, ENTRY_KEY_BYTES>;
 const ENTRY_KEY_BYTES: usize = 64;
 
 /// Replaces `out` with the key of the row with an empty clustering key. `key` is the serialized
@@ -157,14 +157,14 @@ impl PartitionPrefix {
             // The methods of a small vector cost more than the copy.
             Some(front) => {
                 front.copy_from_slice(&self.0);
-                EntryKey::from_buf_and_len(inline, self.0.len())
+                EntryKey::inline_with_length(inline, self.0.len())
             }
-            None => EntryKey::from_slice(&self.0),
+            None => EntryKey::from(&self.0[..]),
         };
         out.push(kind.byte());
         // A small vector takes two calls of `memcpy` for nothing, and every read of a row has an empty key.
         if !clustering.is_empty() {
-            out.extend_from_slice(clustering);
+            out.extend_from_slice_copy(clustering);
         }
         out.push(SUB_ROW);
         out
@@ -294,8 +294,8 @@ impl PartitionPrefix {
 #[inline]
 pub fn bare_row_of_header(key: &[u8]) -> Option<EntryKey> {
     let prefix = key.strip_suffix(&[Kind::Header.byte(), SUB_ROW])?;
-    let mut row = EntryKey::from_slice(prefix);
-    row.extend_from_slice(&[Kind::Row.byte(), SUB_ROW]);
+    let mut row = EntryKey::from(prefix);
+    row.extend_from_slice_copy(&[Kind::Row.byte(), SUB_ROW]);
     Some(row)
 }
 

@@ -395,7 +395,7 @@ impl Memtable {
             })
         });
         let batches = std::iter::from_fn(move || {
-            let batch: SmallVec<[_; TOUCHED_PARTITIONS]> =
+            let batch: SmallVec<_, TOUCHED_PARTITIONS> =
                 partitions.by_ref().take(TOUCHED_PARTITIONS).collect();
             let rows = batch
                 .iter()

@@ -113,7 +113,7 @@ fn the_longest_keys_and_long_values_are_read_back() {
         let chosen = options(|options| {
             (options.compression, options.block_bytes) = (
                 compression,
-                Some(u32::MAX).filter(|_| compression != Compression::Lz4),
+                (compression != Compression::Lz4).then_some(u32::MAX),
             )
         });
         let table = disk.table(&disk.write(&rows, &chosen, false));

@@ -156,7 +156,7 @@ impl<'a> Sender<'a> {
         first: i64,
         batch: &[usize],
         repeats: &mut i64,
-    ) -> Result<(), ExecutionError> {
+    ) -> Result<(), Box<ExecutionError>> {
         let mut attempt = 0;
         loop {
             let later = if self.stride > 1 { *repeats } else { 0 };
@@ -179,7 +179,7 @@ impl<'a> Sender<'a> {
         converted: &Converted,
         first: i64,
         batch: &[usize],
-    ) -> Result<(), ExecutionError> {
+    ) -> Result<(), Box<ExecutionError>> {
         let mut writes = Vec::with_capacity(batch.len());
         for (at, row) in batch
             .iter()

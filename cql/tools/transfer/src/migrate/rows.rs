@@ -298,7 +298,7 @@ impl Copy<'_> {
     }
 
     /// In order, since a list is appended to.
-    async fn send(&self, writes: &[Write<'_>]) -> Result<(), ExecutionError> {
+    async fn send(&self, writes: &[Write<'_>]) -> Result<(), Box<ExecutionError>> {
         let requests = writes.split_inclusive(|write| self.writes.is_prepend(write));
         for part in requests.flat_map(|writes| writes.chunks(BATCH_STATEMENTS)) {
             let part: Vec<_> = part

@@ -206,10 +206,8 @@ impl Group {
     }
 
     pub(super) fn on_read_state(&mut self, context: &[u8], index: u64) {
-        let words: Vec<u64> = context
-            .chunks_exact(8)
-            .filter_map(|word| Some(u64::from_be_bytes(word.try_into().ok()?)))
-            .collect();
+        let (words, _) = context.as_chunks();
+        let words: Vec<u64> = words.iter().copied().map(u64::from_be_bytes).collect();
         // A response to an earlier process of this member says nothing about now.
         if let [member, incarnation, round] = *words
             && member == self.member.get()

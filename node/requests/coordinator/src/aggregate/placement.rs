@@ -82,14 +82,14 @@ impl Placement<'_> {
     }
 
     /// The replicas of a token at which the level means what it means here.
-    fn candidates(&self, token: Token) -> SmallVec<[TabletReplica; 3]> {
+    fn candidates(&self, token: Token) -> SmallVec<TabletReplica, 3> {
         let (state, level) = (self.state, self.level);
         let Some(route) = state.route(self.table.id) else {
             return SmallVec::new();
         };
         let sets = route.replica_sets(token);
         let usable = sets.read.iter().filter(|one| (self.is_usable)(one.host));
-        let mut usable: SmallVec<[TabletReplica; 3]> = usable.copied().collect();
+        let mut usable: SmallVec<TabletReplica, 3> = usable.copied().collect();
         let is_own = |replica: &TabletReplica| replica.host == state.local.host_id;
         let is_near = |replica: &TabletReplica| {
             let node = state.topology.nodes.get(&replica.host);

@@ -62,8 +62,9 @@ impl BatchlogManager {
                     || state.tablets.strongly_consistent().next().is_some()
             })
             .await;
-        let (mut cleaned, mut is_migrated) = (None, false);
-        for round in 1_u32.. {
+        let (mut cleaned, mut is_migrated, mut round) = (None, false, 0_u32);
+        loop {
+            round = round.wrapping_add(1);
             self.await_round().await;
             await_checked_clock(&self.clock).await;
             let _alone = self.scanning.0.lock().await;

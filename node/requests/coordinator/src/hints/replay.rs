@@ -16,7 +16,7 @@ use node_replica::messages::hints::encode;
 use node_replica::messages::write::WriteRequest;
 use node_replica::{Fence, UndeliveredPage, UndeliveredScan, WriteCause, WriteError};
 use node_rpc::verb;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use system_tables::system::messina_hints;
 use tokio::time::{sleep, sleep_until};
 
@@ -42,9 +42,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Who gets a hint: its target and the replica that may take its place, or all replicas once it is none.
-fn recipients(state: &ShardView, target: HostId, hint: &Mutation) -> SmallVec<[HostId; 3]> {
+fn recipients(state: &ShardView, target: HostId, hint: &Mutation) -> SmallVec<HostId, 3> {
     let Some(route) = state.route(hint.table) else {
-        return smallvec![target];
+        return SmallVec::from([target]);
     };
     let sets = route.replica_sets(hint.token);
     let has = |set: &[TabletReplica], host| set.iter().any(|replica| replica.host == host);

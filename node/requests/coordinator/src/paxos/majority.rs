@@ -26,12 +26,8 @@ pub(crate) struct MajorityChoice {
 
 impl MajorityChoice {
     /// The nearest live acceptors that make a quorum.
-    pub(super) fn choose(
-        &self,
-        quorum: &Quorum,
-        reader: &ReplicatedReader,
-    ) -> SmallVec<[HostId; 3]> {
-        let voters: SmallVec<[HostId; 3]> = quorum.voters().collect();
+    pub(super) fn choose(&self, quorum: &Quorum, reader: &ReplicatedReader) -> SmallVec<HostId, 3> {
+        let voters: SmallVec<HostId, 3> = quorum.voters().collect();
         let mut nearest = reader.nearest_first(&voters);
         self.slow
             .set(self.slow.get().filter(|(_, until)| !until.has_passed()));

@@ -35,7 +35,7 @@ pub(super) struct Committed {
     /// The last truncation of its table at that time.
     pub(super) truncation: WriteTime,
     /// The replicas that may have accepted it; empty for all.
-    pub(super) acceptors: SmallVec<[HostId; 3]>,
+    pub(super) acceptors: SmallVec<HostId, 3>,
 }
 
 pub(crate) struct Pruner {

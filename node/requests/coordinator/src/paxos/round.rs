@@ -31,12 +31,12 @@ pub(super) struct Acceptors {
     pub(super) fence: Fence,
     pub(super) deadline: Deadline,
     /// The majority that is asked first. Empty once all are asked.
-    chosen: RefCell<SmallVec<[HostId; 3]>>,
+    chosen: RefCell<SmallVec<HostId, 3>>,
     _version: Rc<VersionHold>,
 }
 
 /// The promises of a majority.
-pub(super) struct Promises(SmallVec<[(AcceptorState, Option<ReadResult>, HostId); 3]>);
+pub(super) struct Promises(SmallVec<(AcceptorState, Option<ReadResult>, HostId), 3>);
 
 impl Promises {
     pub(super) fn summary(&self) -> Summary {
@@ -44,7 +44,7 @@ impl Promises {
     }
 
     /// The acceptors whose last commit has this ballot.
-    pub(super) fn holders(&self, ballot: Ballot) -> SmallVec<[HostId; 3]> {
+    pub(super) fn holders(&self, ballot: Ballot) -> SmallVec<HostId, 3> {
         let holders = self
             .0
             .iter()
@@ -67,7 +67,7 @@ impl Promises {
 }
 
 /// The requests in flight. They are so few that polling all is cheaper than a waker for each.
-struct Votes<F>(SmallVec<[(HostId, Pin<Box<F>>); 3]>);
+struct Votes<F>(SmallVec<(HostId, Pin<Box<F>>), 3>);
 
 impl<F: Future> Votes<F> {
     fn next(&mut self) -> impl Future<Output = Option<(HostId, F::Output)>> + Unpin {
@@ -132,7 +132,7 @@ impl Acceptors {
     }
 
     /// The only acceptors that were asked, unless all were.
-    pub(super) fn asked(&self) -> SmallVec<[HostId; 3]> {
+    pub(super) fn asked(&self) -> SmallVec<HostId, 3> {
         self.chosen.borrow().clone()
     }
 
@@ -166,7 +166,7 @@ impl Acceptors {
         let (call, mut quorum) = (&self.update(operation), self.quorum.clone());
         let (chosen, mut votes) = (self.asked(), Votes(SmallVec::new()));
         let ask = |host| (host, Box::pin(paxos.remote.update(host, call)));
-        let mut spare = SmallVec::<[HostId; 3]>::new();
+        let mut spare = SmallVec::<HostId, 3>::new();
         for host in self.quorum.voters() {
             if !paxos.remote.is_up(&self.state, host) {
                 quorum.count(host, false);

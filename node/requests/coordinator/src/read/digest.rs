@@ -137,7 +137,7 @@ impl ReplicatedReader {
         if command.filter.is_extended() && !state.feature_enabled(ClusterFeature::ExtendedFilters) {
             return Err(ReadError::Rejected(ReadCause::UnsupportedFilter));
         }
-        let mut nearest = self.nearest_first(&SmallVec::<[HostId; 3]>::from_iter(quorum.hosts()));
+        let mut nearest = self.nearest_first(&SmallVec::<HostId, 3>::from_iter(quorum.hosts()));
         if let Some(pending) = pending {
             // Those that stay count for both sets. The new one comes last, since it may lack rows.
             nearest.sort_by_key(|host| (!hosts.contains(host), !pending.contains(host)));
@@ -195,7 +195,7 @@ impl ReplicatedReader {
             digest.map(ReadResponse::Digest)
         };
         let responses = self.query_replicas(read, send).await?;
-        let (mut first, mut digests) = (None, SmallVec::<[u128; 2]>::new());
+        let (mut first, mut digests) = (None, SmallVec::<u128, 2>::new());
         for (_, response) in responses {
             match response {
                 ReadResponse::Rows(rows) if first.is_none() => first = Some(rows),

@@ -49,7 +49,7 @@ pub(super) struct ReplicatedRead<'r> {
     pub(super) mode: ReadMode,
     pub(super) quorum: Quorum,
     /// Those that live, nearest first.
-    pub(super) hosts: SmallVec<[HostId; 3]>,
+    pub(super) hosts: SmallVec<HostId, 3>,
     /// Only reads by key take about the same time, so only they can tell a slow replica.
     pub(super) may_speculate: bool,
     /// For how long a replica has had its request already.
@@ -144,7 +144,7 @@ impl ReplicatedReader {
         );
         let send = |host, kind| send(host, kind).map(move |response| (host, kind, response));
         let (mut quorum, began) = (read.quorum.clone(), self.clock.monotonic());
-        let mut contacted = SmallVec::<[HostId; 3]>::new();
+        let mut contacted = SmallVec::<HostId, 3>::new();
         let mut pending = FuturesUnordered::new();
         let (mut responses, mut errors, mut has_rows) = (Vec::new(), Vec::new(), false);
         let (mut delay, mut retry) = (self.speculation_delay(read), None);
@@ -291,10 +291,10 @@ impl ReplicatedReader {
 
     /// The nodes that live: this one first, and those of this data center and rack before others. Last come those that
     /// have hung or failed a read repair lately.
-    pub(crate) fn nearest_first(&self, hosts: &[HostId]) -> SmallVec<[HostId; 3]> {
+    pub(crate) fn nearest_first(&self, hosts: &[HostId]) -> SmallVec<HostId, 3> {
         let state = self.local.state();
         let local = &state.local;
-        let mut ranked = SmallVec::<[_; 3]>::new();
+        let mut ranked = SmallVec::<_, 3>::new();
         for host in hosts
             .iter()
             .filter(|host| self.remote.is_up(&state, **host))

@@ -110,7 +110,7 @@ fn choose(reader: &ReplicatedReader, read: &RoutedRead<'_>) -> Option<Choice> {
     let (table, mode) = (read.table, ReadMode::ShortRow);
     let chosen = reader.choose_replicas(&hosts, table, read.command, mode, read.context);
     let mut chosen = chosen.ok()?;
-    let mut contacted = SmallVec::<[HostId; 3]>::new();
+    let mut contacted = SmallVec::<HostId, 3>::new();
     for host in &chosen.hosts {
         if chosen.quorum.needs(*host, &contacted) {
             contacted.push(*host);

@@ -203,7 +203,7 @@ impl ViewDelivery {
     ) -> Option<HostId> {
         let settled_hosts = |route: Rc<Route>, token| {
             let tablet = route.tablet(token);
-            let hosts: SmallVec<[HostId; 4]> =
+            let hosts: SmallVec<HostId, 4> =
                 tablet.replicas.iter().map(|replica| replica.host).collect();
             let is_serving = |host: &HostId| self.remote.is_up(state, *host);
             (tablet.transition.is_none() && hosts.iter().all(is_serving)).then_some(hosts)

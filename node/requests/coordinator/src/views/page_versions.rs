@@ -6,7 +6,7 @@ use cql_types::{Seconds, Token};
 use smallvec::SmallVec;
 
 /// The different versions that replicas have of one partition.
-pub(super) type Versions = SmallVec<[Mutation; 1]>;
+pub(super) type Versions = SmallVec<Mutation, 1>;
 
 /// Groups the partitions of these pages up to the token `last`, in their order.
 pub(super) fn versions_of(

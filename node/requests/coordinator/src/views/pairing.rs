@@ -16,7 +16,7 @@ pub(super) fn partner<'d>(
     data_center: impl Fn(HostId) -> &'d str,
 ) -> Option<HostId> {
     let unpaired = |these: &[HostId], others: &[HostId]| {
-        let mut hosts: SmallVec<[HostId; 4]> = these
+        let mut hosts: SmallVec<HostId, 4> = these
             .iter()
             .copied()
             .filter(|one| !others.contains(one))

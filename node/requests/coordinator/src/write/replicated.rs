@@ -42,7 +42,7 @@ pub(crate) struct ReplicatedWriter {
 impl Conclude for ReplicatedWriter {
     fn conclude(
         self: Rc<Self>,
-        mut sent: SmallVec<[SentWrite; 1]>,
+        mut sent: SmallVec<SentWrite, 1>,
         mut attempt: Attempt,
     ) -> PendingWrite {
         if attempt.in_time_until.take().is_some() {

@@ -8,7 +8,7 @@ use node_cluster::VersionHold;
 use node_env::Deadline;
 use node_replica::messages::write::WriteRequest;
 use node_replica::{Fence, LogPosition, Origin, Promise, ShardView, WriteError};
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 use tokio::sync::oneshot;
 
 use super::outcome::{PendingWrite, WriteOutcome};
@@ -79,7 +79,7 @@ pub(super) type SentWrite = (WriteRequest, oneshot::Receiver<Decision>);
 /// Turns the decisions of the replicas into the result of a write.
 pub(super) trait Conclude {
     /// Waits for the decisions and for the hints of a write at ANY, and repeats a stale write.
-    fn conclude(self: Rc<Self>, sent: SmallVec<[SentWrite; 1]>, attempt: Attempt) -> PendingWrite;
+    fn conclude(self: Rc<Self>, sent: SmallVec<SentWrite, 1>, attempt: Attempt) -> PendingWrite;
 }
 
 /// Who waits for the decision.
@@ -153,7 +153,7 @@ impl WriteResponseHandler {
                 };
                 let (sender, receiver) = oneshot::channel();
                 drop(sender.send(decision));
-                let sent = smallvec![(self.request.clone(), receiver)];
+                let sent = SmallVec::from([(self.request.clone(), receiver)]);
                 promise.complete(Ok(WriteOutcome::Pending(writer.conclude(sent, attempt))));
             }
         }

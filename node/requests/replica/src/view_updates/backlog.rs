@@ -98,7 +98,7 @@ pub struct PendingUpdate {
     pub truncation: WriteTime,
     /// The length of its row.
     pub stored_bytes: usize,
-    pub(super) partitions: SmallVec<[BasePartition; 1]>,
+    pub(super) partitions: SmallVec<BasePartition, 1>,
     pub(super) writer: Cell<Option<oneshot::Sender<Result<(), ApplyError>>>>,
     pub(super) memory_bytes: usize,
     pub(super) is_deletion: bool,

@@ -57,7 +57,7 @@ pub(crate) struct AffectedPartition<'w> {
 pub(crate) fn affected_partitions<'w>(
     state: &ShardView,
     mutations: &'w [Mutation],
-) -> SmallVec<[AffectedPartition<'w>; 1]> {
+) -> SmallVec<AffectedPartition<'w>, 1> {
     let affected = mutations.iter().filter_map(|write| {
         let route = state.route(write.table)?;
         let space = route.space(write.token)?;
@@ -71,7 +71,7 @@ pub(crate) fn affected_partitions<'w>(
             write: Cow::Borrowed(write),
         })
     });
-    let mut affected: SmallVec<[_; 1]> = affected.collect();
+    let mut affected: SmallVec<_, 1> = affected.collect();
     // Apart, two writes to one row would not retract each other.
     affected.sort_by(|a, b| (a.write.table, &a.write.key).cmp(&(b.write.table, &b.write.key)));
     affected.dedup_by(|next, kept| {
@@ -93,7 +93,7 @@ pub(crate) struct Derived {
     synchronous: Vec<ViewMutation>,
     asynchronous: Vec<ViewMutation>,
     /// Those with synchronous views.
-    partitions: SmallVec<[BasePartition; 1]>,
+    partitions: SmallVec<BasePartition, 1>,
     skipped: u64,
     /// What earlier partitions of the write have left.
     budget: Option<ViewBudget>,

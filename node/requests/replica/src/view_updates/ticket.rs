@@ -25,7 +25,7 @@ pub(crate) struct Ticket {
     pub(super) level: Consistency,
     pub(super) own: Option<oneshot::Receiver<Result<(), ApplyError>>>,
     /// A write that is repeated derives less than its first attempt did, so it waits for the earlier updates of its partitions.
-    pub(super) partitions: SmallVec<[BasePartition; 1]>,
+    pub(super) partitions: SmallVec<BasePartition, 1>,
     pub(super) last: WriteTime,
     /// Whether the write itself is still to be applied.
     pub(super) is_deferred: bool,

@@ -321,7 +321,7 @@ impl LookupRead<'_> {
         segments: &[Segment],
     ) -> Result<(), StorageError> {
         for set in distinct_sets(self.lookup, segments) {
-            let mut from = Some(ShortKey::from_slice(&keys.start));
+            let mut from = Some(ShortKey::from(&keys.start[..]));
             while let Some(start) = from.filter(|_| self.left > 0) {
                 from = self.add_unflushed(set, &start[..]..&keys.end[..], segments)?;
                 self.meter.yield_if_due().await;
@@ -346,7 +346,10 @@ impl LookupRead<'_> {
                 .and_then(|position| self.add(position, segments));
             added.ok_or_else(damaged_posting)?;
         }
-        Ok(entries.next().map(|(key, _)| key.clone()))
+        let next = entries.next().map(|(key, _)| key.clone());
+        // The next batch may follow at once, and a write of the shard waits for this lock.
+        parking_lot::MutexGuard::unlock_fair(set);
+        Ok(next)
     }
 
     /// `None` if it is no position.

@@ -241,7 +241,7 @@ impl Shared {
                 (&key[..], &value[..]),
             );
         }
-        part.scan = Some(scan).filter(|_| !part.is_done);
+        part.scan = (!part.is_done).then_some(scan);
         Ok(!part.is_done && has_room(part))
     }
 }

@@ -146,7 +146,7 @@ impl Slice {
                 let end = lock_end.clone().unwrap_or_else(|| prefix_end(&start));
                 let keys = start.max(from.take().unwrap_or_default())..end;
                 // Only a lock that ends early has about the rows of one slice.
-                let divided = Some(locked).filter(|_| is_divided && lock_end.is_some());
+                let divided = (is_divided && lock_end.is_some()).then_some(locked);
                 self.begin_scan(id, keys, divided, context)?
             }
         };

@@ -323,7 +323,7 @@ impl<'a> Copier<'a> {
             if let [only] = &slices[..] {
                 copied.candidates = only
                     .single_row()
-                    .map(|row| RowKeys::from_buf([ClusteringKey::new(row)]));
+                    .map(|row| RowKeys::from([ClusteringKey::new(row)]));
             }
             partitions.push(copied);
         }

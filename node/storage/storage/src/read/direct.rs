@@ -36,7 +36,7 @@ impl DirectSources<'_> {
     pub(crate) fn feed(&self, read: &mut DirectRead<'_>) -> Result<LogPosition, StorageError> {
         let (token, key) = read.partition();
         let mut depends_on = LogPosition::NONE;
-        let mut found = SmallVec::<[&Partition; 4]>::new();
+        let mut found = SmallVec::<&Partition, 4>::new();
         for memtable in self.memtables {
             let Some(partition) = memtable.partition(self.space, token, key) else {
                 continue;

@@ -75,7 +75,7 @@ pub(super) fn offer_slice(
 struct MemtableRows<'a, I: Iterator<Item = Entry<'a>>> {
     order: Order,
     /// The newest comes first.
-    sources: SmallVec<[Peekable<I>; 1]>,
+    sources: SmallVec<Peekable<I>, 1>,
     /// The next rows, each with all of its versions. It is empty once no row is left.
     batch: Vec<Entry<'a>>,
     at: usize,

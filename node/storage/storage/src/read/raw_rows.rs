@@ -28,7 +28,7 @@ pub(crate) fn read_raw_rows<'k>(
     let unflushed = memtables
         .iter()
         .filter_map(|memtable| memtable.partition(space, token, key));
-    let unflushed: SmallVec<[&Partition; 4]> = unflushed.collect();
+    let unflushed: SmallVec<&Partition, 4> = unflushed.collect();
     let (prefix, mut head) = (
         PartitionPrefix::new(space, token, key),
         PartitionHead::default(),

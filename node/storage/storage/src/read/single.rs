@@ -118,7 +118,7 @@ impl<'a> SingleRows<'a> {
             *depends_on = memtable.depends_on(partition).max(*depends_on);
             Some(partition)
         });
-        let found: SmallVec<[&Partition; 4]> = found.collect();
+        let found: SmallVec<&Partition, 4> = found.collect();
         let prefix = PartitionPrefix::new(space, token, key);
         let mut head = PartitionHead::default();
         for partition in &found {

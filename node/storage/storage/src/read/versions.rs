@@ -22,7 +22,7 @@ impl VersionMerge {
         stored: Option<RowRef<'v>>,
         merge_needed: impl FnOnce(&[VersionRef<'_>]) -> Option<RowBuf>,
     ) -> Option<RowRef<'m>> {
-        let mut rows = SmallVec::<[&'v Row; 4]>::new();
+        let mut rows = SmallVec::<&'v Row, 4>::new();
         let mut is_long = stored.is_some_and(|row| row.as_bytes().len() > SHORT_ROW_BYTES);
         for row in unflushed {
             is_long |= row.is_long();

@@ -16,10 +16,10 @@ const ROW_CACHE_BYTES_MIN: u64 = 4 << 20;
 /// A batch of partitions that are about to be read or written.
 pub struct Prefetcher<'a> {
     shard: &'a Shard,
-    partitions: SmallVec<[SpaceToken; PREFETCH_BATCH]>,
+    partitions: SmallVec<SpaceToken, PREFETCH_BATCH>,
     is_row_cache_large: bool,
     /// The hashes of rows in the row cache.
-    rows: SmallVec<[u64; PREFETCH_BATCH]>,
+    rows: SmallVec<u64, PREFETCH_BATCH>,
 }
 
 impl<'a> Prefetcher<'a> {

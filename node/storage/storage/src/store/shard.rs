@@ -101,7 +101,7 @@ pub(super) fn flushed_position(snapshot: &Reader, log: LogId) -> Result<Option<u
 /// Lets the cache misses of the partitions of a batch overlap. Merging would take them one after the other.
 fn prefetch(memtable: &Memtable, mutations: &[(Space, Mutation)]) {
     for chunk in mutations.chunks(PREFETCH_BATCH) {
-        let mut keys: SmallVec<[SpaceToken; PREFETCH_BATCH]> = SmallVec::new();
+        let mut keys: SmallVec<SpaceToken, PREFETCH_BATCH> = SmallVec::new();
         for (space, mutation) in chunk {
             let key = SpaceToken::new(*space, mutation.token);
             memtable.prefetch_index(key);
@@ -490,7 +490,7 @@ impl Shard {
     ) -> Result<T, StorageError> {
         let done = {
             let (active, sealed) = (self.active.borrow(), self.sealed.borrow());
-            let mut memtables: SmallVec<[&Memtable; 4]> = SmallVec::new();
+            let mut memtables: SmallVec<&Memtable, 4> = SmallVec::new();
             memtables.push(&active);
             for memtable in sealed
                 .iter()

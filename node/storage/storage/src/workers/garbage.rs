@@ -220,7 +220,6 @@ impl GarbageWorker {
                  free disk space or reduce the writes, and run `messina nodetool compact`"
             );
         }
-        self.past_deadline_since =
-            Some(since).filter(|_| reclaimer.is_past_deadline && !has_waited);
+        self.past_deadline_since = (reclaimer.is_past_deadline && !has_waited).then_some(since);
     }
 }

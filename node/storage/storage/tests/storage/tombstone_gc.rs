@@ -207,7 +207,7 @@ fn the_tombstone_gc_keeps_up_though_merges_never_pause() {
         for pk in 2..5 {
             let (storage, table) = (instance.storage.clone(), Arc::clone(&instance.table));
             let write = async move {
-                for time in 20.. {
+                for time in 20..=i64::MAX {
                     let cells = Vec::new();
                     let rows = (0..500).map(|ck| {
                         (

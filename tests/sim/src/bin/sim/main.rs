@@ -8,13 +8,6 @@
 //! `cargo sim --help` says how to choose scenarios. `RUST_LOG=sim=info` prints faults, statements
 //! and answers, and `RUST_LOG=debug` what the nodes say, too.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::print_stdout,
-    reason = "a scenario stops at the first violation, and the program prints its results"
-)]
-
 mod bad_blocks;
 mod batch;
 mod cas;

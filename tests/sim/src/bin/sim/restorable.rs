@@ -212,7 +212,7 @@ impl Scenario<'_> {
         }
         let output = restore_calmly(target, &arguments, rng).await?;
         // The warning about a replica that cannot be read is among the progress, and not in this summary.
-        let output = Some(output.as_str()).filter(|_| !self.plan.strikes_replicas());
+        let output = (!self.plan.strikes_replicas()).then_some(output.as_str());
         let restores = Restores {
             world: target,
             journal: self.journal,

@@ -119,7 +119,7 @@ impl Sample {
                 let compressed = compressor.as_mut().and_then(|one| one.compress(value));
                 stored.extend_from_slice(compressed.unwrap_or(value));
             }
-            lz4_flex::compress(&stored).len()
+            lz4_flex::block::compress(&stored).len()
         });
         sizes.sum()
     }

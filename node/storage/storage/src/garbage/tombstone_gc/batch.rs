@@ -333,7 +333,7 @@ impl GcBatch {
         // A batch may have looked at more than flushes have brought since the last one.
         let unmatched = |rows: u64| Some(rows.saturating_sub(looked_at));
         let merged_rows = &context.tombstone_gc.merged_rows;
-        let _always_ok = merged_rows.fetch_update(Relaxed, Relaxed, unmatched);
+        let _always_ok = merged_rows.try_update(Relaxed, Relaxed, unmatched);
         context.counters.tombstone_gc_rows.add(looked_at);
         let mut purged = self.purged.iter();
         if purged.any(|(space, token, newest)| watermark(context, *space, *token) <= *newest) {

@@ -90,7 +90,7 @@ impl Entries {
         for hashes in hashes.chunks(PREFETCHED_PARTS_MAX) {
             // An atomic operation waits for all earlier loads, so none may come between the lookups.
             let mut parts =
-                SmallVec::<[(RwLockReadGuard<'_, Part>, u32); PREFETCHED_PARTS_MAX]>::new();
+                SmallVec::<(RwLockReadGuard<'_, Part>, u32), PREFETCHED_PARTS_MAX>::new();
             for &hash in hashes {
                 if let Some(part) = self.part_of(hash).try_read() {
                     parts.push((part, within_part(hash)));

@@ -74,7 +74,7 @@ impl Installs {
             Some(installs.checked_sub(1)? << EPOCH_BITS | last.max(epoch))
         };
         for slot in slots {
-            let had_begun = self.slot(slot).fetch_update(SeqCst, SeqCst, ended).is_ok();
+            let had_begun = self.slot(slot).try_update(SeqCst, SeqCst, ended).is_ok();
             assert!(had_begun, "an install ended that had not begun");
         }
     }
