@@ -49,8 +49,8 @@ fn workspace() -> PathBuf {
 
 fn build() -> Result<PathBuf, String> {
     let test = env::current_exe().map_err(|error| format!("cannot find this test: {error}"))?;
-    // Cargo puts a test into TARGET/PROFILE/deps.
-    let output = test.ancestors().nth(2);
+    // Cargo puts a test into TARGET/PROFILE/build/PACKAGE/HASH/out.
+    let output = test.ancestors().nth(5);
     let parts = output.and_then(|output| Some((output, output.parent()?, output.file_name()?)));
     let Some((output, target, profile)) = parts else {
         return Err(format!(
