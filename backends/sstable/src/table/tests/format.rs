@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 
 use backend::Compression;
+use rstest::rstest;
 
 use super::support::{
     BLOCKING, Disk, EXTRACTOR, Rng, Row, documents, finish, frames, index, options, scan, series,
@@ -89,41 +90,22 @@ fn the_pinned_bytes_are_read_by_their_footer_alone_at_any_offset() {
     check_by_footer(&bytes, &rows());
 }
 
-#[test]
-fn an_sstable_with_a_dictionary_is_pinned_too() {
-    let mut rows = series(1, 200);
-    let value = Rng(0).bytes(100).repeat(30);
-    rows.iter_mut().for_each(|row| row.2.extend(&value));
-    let disk = Disk::default();
-    assert!(
-        disk.write(&rows, &options(|_| ()), true)
-            .dictionaries
-            .is_some()
-    );
-    let mut mint = goldenfile::Mint::new("tests/golden");
-    let differ = Box::new(goldenfile::differs::binary_diff);
-    let file = mint.new_goldenfile_with_differ("dictionary.sst", differ);
-    file.unwrap().write_all(&disk.0.lock().bytes).unwrap();
-    drop(mint);
-    check_by_footer(
-        &std::fs::read("tests/golden/dictionary.sst").unwrap(),
-        &rows,
-    );
-}
-
 /// Another version of the library may compress differently, so only the reading is pinned.
-#[test]
-fn an_sstable_with_a_dictionary_for_zstandard_is_read() {
-    let (path, mut rows) = ("tests/golden/zstd-dictionary.sst", series(1, 200));
+#[rstest]
+#[case("dictionary.sst", Compression::Lz4)]
+#[case("zstd-dictionary.sst", Compression::Zstd { level: 3 })]
+fn an_sstable_with_a_dictionary_is_read(#[case] name: &str, #[case] compression: Compression) {
+    let (path, mut rows) = (&format!("tests/golden/{name}"), series(1, 200));
     let value = Rng(0).bytes(100).repeat(30);
     rows.iter_mut().for_each(|row| row.2.extend(&value));
     let disk = Disk::default();
-    let chosen = options(|it| it.compression = Compression::Zstd { level: 3 });
+    let chosen = options(|it| it.compression = compression);
     assert!(disk.write(&rows, &chosen, true).dictionaries.is_some());
+    check_by_footer(&disk.0.lock().bytes, &rows);
     if std::env::var_os("UPDATE_GOLDENFILES").is_some() && !std::fs::exists(path).unwrap() {
         let mut mint = goldenfile::Mint::new("tests/golden");
         let differ = Box::new(goldenfile::differs::binary_diff);
-        let file = mint.new_goldenfile_with_differ("zstd-dictionary.sst", differ);
+        let file = mint.new_goldenfile_with_differ(name, differ);
         file.unwrap().write_all(&disk.0.lock().bytes).unwrap();
     }
     check_by_footer(&std::fs::read(path).unwrap(), &rows);
