@@ -32,6 +32,11 @@ def test_the_unit_fits_the_package(service):
     assert {path.name for path in (ROOT / "usr/share/messina/monitoring").iterdir()} == {"alerts.yml", "dashboard.json"}
 
 
+def test_the_package_names_the_c_library_that_it_needs():
+    status = (ROOT / "var/lib/dpkg/status").read_text()
+    assert re.search(r"^Depends: .*\blibc6 \(>= [\d.]+\)", status, re.MULTILINE), status
+
+
 def test_the_manual_has_all_its_pages_and_not_the_scripts_of_the_site():
     docs = ROOT / "usr/share/doc/messina/docs"
     pages = re.findall(r"]\((\S+\.md)\)", (docs / "SUMMARY.md").read_text())
