@@ -11,6 +11,8 @@ from harness.process import progress, require, run
 # Not the latest release, because the goldens and the published figures are of this one.
 CASSANDRA_VERSION = "5.0.8"
 LATTE_VERSION = "0.29.0"
+# Its scripting language, rune 0.13, does not compile with Rust 1.100.
+LATTE_RUST = "1.95.0"
 MATPLOTLIB_VERSION = "3.11.2"
 
 DOWNLOAD_TIMEOUT_S = 20 * 60
@@ -49,9 +51,10 @@ def latte() -> Path:
     """The latte executable."""
 
     def compile_crate(home: Path) -> None:
-        require("cargo", "Rust")
+        require("rustup", "rustup")
         progress("compiling latte takes several minutes, and needs OpenSSL's headers and make")
-        command = ["cargo", "install", "latte-cli", "--locked", "--version", LATTE_VERSION]
+        command = ["rustup", "run", "--install", LATTE_RUST]
+        command += ["cargo", "install", "latte-cli", "--locked", "--version", LATTE_VERSION]
         command += ["--root", str(home), "--target-dir", str(home / "target")]
         # latte's own profile, with fat LTO and one codegen unit, takes much longer to build.
         profile = {
