@@ -73,6 +73,9 @@ class Searches:
             for limit in LARGER_LIMITS:
                 for truth in self.unfinished():
                     self.record(f"LIMIT {limit}", truth, limit)
+                # A larger limit only costs more, and each takes a warm-up.
+                if len(self.results.at_equal_recall()) == len(self.data.truths):
+                    break
             return
         for width in OTHER_WIDTHS:
             self.bench.nodes.query(0, f"DROP INDEX {TABLE}_v_idx")
