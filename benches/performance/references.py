@@ -68,8 +68,8 @@ def _summaries(figures: Figures) -> list[Summary]:
         ),
         Summary(
             "docs/operations/sizing.md",
-            "about two seconds for each GB",
-            200 <= replay <= 400,
+            "about a second for each GB",
+            450 <= replay <= 900,
             f"a replay at {replay:.0f} MiB/s",
         ),
     ]

@@ -53,8 +53,8 @@ PROGRAMS = {
 | ------------ | --- | ------------ | ----- | --------- | ------------ |
 | empty        | 20  | 0            |       |           |              |
 | after kill 1 | 900 | 500.0        | 900   | 600       | 700          |
-| after kill 2 | 900 | 500.0        | 500   | 600       | 700          |
-| after kill 3 | 900 | 500.0        | 600   | 600       | 700          |
+| after kill 2 | 900 | 500.0        | 200   | 600       | 700          |
+| after kill 3 | 900 | 500.0        | 300   | 600       | 700          |
 """,
     "engines": """
 | engine  | serial share | file reads per flushed row |

@@ -46,7 +46,7 @@ NAMES = [each.name for each in MEASUREMENTS]
         "| `rows-read` † | 20.0 | 50.0 | 0.40 | 50,000 | 20,000 |",
         "| Data files with Zstandard, MB | 30.0 | 20.0 | 0.66 times |",
         "| CPU of a full scan with LZ4, s | 0.500 | 10.0 | 20 times |",
-        "| Commit log replay with two shards | 600 MiB/s |",
+        "| Commit log replay with two shards | 300 MiB/s |",
         "| An append to a time series | 10.0 | 20.0 | 0.50 |",
         "| Data files of 150,000 JSON orders, MB | 20 | 30 |",
         "| Write amplification at 64 GB, with 4 shards | 5.00 |",
@@ -162,7 +162,7 @@ def manual(tmp_path: Path) -> Path:
     pages = {
         "README.md": f"Before. {readme.BEGIN} the old headline {readme.END} After.",
         "docs/operations/engines.md": "about as much CPU",
-        "docs/operations/sizing.md": "about two seconds for each GB",
+        "docs/operations/sizing.md": "about a second for each GB",
         "docs/guide/strong-consistency.md": "A plain write or a read takes more CPU",
         references.PAGE: "the old page",
     }
@@ -180,7 +180,7 @@ def test_stale_sentences_and_links_are_named(manual: Path) -> None:
             'docs/guide/strong-consistency.md: "A plain write or a read takes more CPU" disagrees with'
             " ratios of 1.20 for a write, 0.40 for a conditional one and 0.40 for a read"
         ),
-        'docs/operations/sizing.md: "about two seconds for each GB" disagrees with a replay at 600 MiB/s',
+        'docs/operations/sizing.md: "about a second for each GB" disagrees with a replay at 300 MiB/s',
     ]
     assert [*references.broken_links(manual, "## Kept")] == [
         "README.md:2: the page has no section #gone"
