@@ -116,6 +116,7 @@ def test_only_missed_goals_are_reported() -> None:
         "vectors: CPU with a filter of 10 % over that without one is 5.00, and should be at most 4",
         "JSON with Zstandard: disk space over Cassandra's is 1.50, and should be at most 1",
         "startup: ms to the first read is 30.0, and should be at most 20",
+        "replay: MB/s is 315, and should be at least 500",
         "engines-uncached, one with Zstandard: CPU of sstable over that of lsm is 2.00, and should be at most 1.1",
         "engines, vector index: serial share is 30.5, and should be at most 10",
         "jobs, view build: serial share is 6.00, and should be at most 5",
