@@ -166,6 +166,15 @@ cluster_features! {
     RoleIds = "role_ids",
     /// Nodes respond to the verb `aggregate`.
     ParallelAggregates = "parallel_aggregates",
+    /// Tables and regular columns may be renamed.
+    Renames = "renames",
+    /// Several schema statements may commit as one change.
+    SchemaBatches = "schema_batches",
+    /// An eventually consistent table may be converted to a strongly consistent one.
+    TableConversion = "table_conversion",
+    /// Transactions may use `coalesce`, `ELSE` and unique indexes, a unique index may ignore case,
+    /// and strongly consistent tables test `NOT NULL` on the resulting row.
+    ExtendedTransactions = "extended_transactions",
 }
 
 /// The release that a node can go back to until the upgrade is finalized.
