@@ -38,6 +38,10 @@ pub fn rows_of_delta(delta: &Delta, at: WriteTime) -> Change<Group0> {
     }
     if let Some(diff) = &delta.annotated {
         change.add(keyspace_annotation_rows(diff, at));
+        // Nodes of every release give the schema a new version only for a row of `system_schema`.
+        if let Some(keyspace) = diff.after().filter(|_| delta.keyspaces.is_empty()) {
+            change.add(keyspace_row(keyspace, at));
+        }
     }
     for diff in &delta.functions {
         change.add(function_rows(diff, at));
