@@ -83,6 +83,8 @@ diagnostic_codes! {
     Transaction = "transaction",
     /// CREATE, ALTER or DROP.
     Ddl = "definition",
+    /// A schema batch was made for another version of the schema.
+    SchemaChanged = "schema-changed",
     /// The statement asks for more than is allowed at once.
     Limit = "limit",
     /// This version lacks the feature.

@@ -28,7 +28,10 @@ pub use bind::{
     TransactionKeys, Writes, check_restored_value,
 };
 pub use code::CodeCache;
-pub use compile::{BatchContents, PlanSummary, UserCode, prepare, prepare_parameterized};
+pub use compile::{
+    BatchContents, DdlError, PlanSummary, UserCode, apply_ddl, compile_ddl, prepare,
+    prepare_parameterized,
+};
 pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};
 pub use expr::{
     BindContext, BindValues, Computation, KeyLimits, LiteralTypes, LiteralValues, Meter,
@@ -37,5 +40,5 @@ pub use expr::{
 pub use pattern::Pattern;
 pub use plan::{
     BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, Projection, ReadPlan,
-    ResultColumn, TransactionPlan, WritePlan,
+    ResultColumn, SchemaBatchPlan, TransactionPlan, WritePlan,
 };

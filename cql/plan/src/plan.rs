@@ -7,6 +7,7 @@ mod prepared;
 mod projection;
 mod read;
 mod restrictions;
+mod schema_batch;
 mod transaction;
 mod write;
 
@@ -14,6 +15,7 @@ pub use prepared::{DescribePlan, ExplainPlan, Prepared, PreparedKind};
 pub use projection::{Projection, ResultColumn};
 pub use read::ReadPlan;
 pub(crate) use read::{FeedPlan, NearestTerm, PositionTerm};
+pub use schema_batch::SchemaBatchPlan;
 pub use transaction::TransactionPlan;
 pub use write::{BatchPlan, WritePlan};
 

@@ -19,7 +19,7 @@ mod transaction;
 mod user_type;
 mod view;
 
-pub use proposer::{DataCenter, Proposer};
+pub use proposer::{DataCenter, DryRun, Proposer};
 
 use crate::change::Change;
 use crate::delta::{ChangeTarget, Delta};

@@ -42,6 +42,7 @@ mod types;
 mod view;
 
 mod apply;
+mod batch;
 mod change;
 mod delta;
 mod error;
@@ -51,7 +52,8 @@ mod names;
 mod describe;
 
 pub use annotation::{AnnotationKind, Annotations, TypePart};
-pub use apply::{DataCenter, Proposer, apply};
+pub use apply::{DataCenter, DryRun, Proposer, apply};
+pub use batch::{BATCH_STATEMENTS_MAX, check_batch_length, check_batch_step};
 pub use builder::TableBuilder;
 pub use change::{
     AlterKeyspace, AlterTable, AlterTableAction, AlterType, AlterTypeAction, AlterView, Annotate,
@@ -86,7 +88,7 @@ pub use options::{
 pub use persistent_map::{MapChange, MapEntries, MapKey, PersistentMap};
 pub use replication::{Replication, ReplicationError};
 pub use schema::Schema;
-pub use staging::{STAGING_PREFIX, is_staging_name};
+pub use staging::{STAGING_PREFIX, check_not_staging, is_staging_name};
 pub use table::{Dependents, SystemWrites, Table, TableParts, TablePartsError};
 pub use types::{RawUserType, resolve_user_types};
 pub use view::{MaterializedView, View, ViewKind};

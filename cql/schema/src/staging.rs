@@ -2,6 +2,9 @@
 //!
 //! Such a table has no masks, so only superusers may use it. No backup, archive or automatic snapshot has it.
 
+use crate::change::Change;
+use crate::error::SchemaError;
+
 /// A staging table is named by this and 32 hexadecimal digits. No release lets a client put a hyphen into the name of a table.
 pub const STAGING_PREFIX: &str = "messina-staging-";
 
@@ -10,6 +13,19 @@ pub const STAGING_PREFIX: &str = "messina-staging-";
 pub fn is_staging_name(name: &str) -> bool {
     name.strip_prefix(STAGING_PREFIX)
         .is_some_and(|id| id.len() == 32 && id.bytes().all(|digit| digit.is_ascii_hexdigit()))
+}
+
+/// Checks the change of a client.
+///
+/// # Errors
+/// It creates a staging table.
+pub fn check_not_staging(change: &Change) -> Result<(), SchemaError> {
+    if matches!(change, Change::CreateTable(create) if is_staging_name(&create.name)) {
+        return Err(SchemaError::invalid(
+            "only `messina restore --missing-rows` creates a staging table; name a table with letters, digits and underscores",
+        ));
+    }
+    Ok(())
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ mod dml;
 mod expr;
 mod name;
 mod property;
+mod schema_batch;
 mod select;
 mod transaction;
 mod types;
@@ -27,6 +28,7 @@ pub use dml::*;
 pub use expr::*;
 pub use name::*;
 pub use property::*;
+pub use schema_batch::*;
 pub use select::*;
 pub use transaction::*;
 pub use types::*;
@@ -87,6 +89,7 @@ pub enum StatementKind {
     DropTrigger(DropTrigger),
     Comment(Annotation),
     SecurityLabel(Annotation),
+    SchemaBatch(SchemaBatch),
     CreateRole(CreateRole),
     /// The server chooses the name of the role.
     CreateGeneratedRole(Vec<RoleOption>),
@@ -181,6 +184,7 @@ impl StatementKind {
             Self::DropTrigger(_) => "DROP TRIGGER",
             Self::Comment(_) => "COMMENT ON",
             Self::SecurityLabel(_) => "SECURITY LABEL",
+            Self::SchemaBatch(_) => "SCHEMA BATCH",
             Self::CreateRole(_) => "CREATE ROLE",
             Self::CreateGeneratedRole(_) => "CREATE GENERATED ROLE",
             Self::AlterRole(_) => "ALTER ROLE",

@@ -18,6 +18,7 @@ mod expr;
 mod help;
 mod lenient;
 mod objects;
+mod schema_batch;
 mod select;
 mod sql_habits;
 mod statement;

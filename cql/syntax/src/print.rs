@@ -7,6 +7,7 @@ mod access;
 mod ddl;
 mod dml;
 mod expr;
+mod schema_batch;
 mod transaction;
 
 use std::fmt::{self, Display, Formatter, Write as _};
@@ -142,6 +143,7 @@ impl Display for StatementKind {
             }
             Self::Comment(comment) => write!(f, "COMMENT {comment}"),
             Self::SecurityLabel(label) => write!(f, "SECURITY LABEL {label}"),
+            Self::SchemaBatch(batch) => batch.fmt(f),
             Self::CreateRole(create) => create.fmt(f),
             Self::CreateGeneratedRole(options) => {
                 f.write_str(self.verb())?;

@@ -124,6 +124,9 @@ fn lines(kind: &PreparedKind) -> Vec<String> {
             name(&plan.table)
         )],
         PreparedKind::Schema(_) => vec!["schema change".to_owned()],
+        PreparedKind::SchemaBatch(batch) => {
+            vec![format!("schema batch of {}", batch.statements.len())]
+        }
         PreparedKind::Access => unreachable!("access statements are rejected before planning"),
         PreparedKind::Nothing => {
             vec!["no-op: the object does not exist".to_owned()]

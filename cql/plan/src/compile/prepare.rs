@@ -9,7 +9,7 @@ use cql_types::{CqlType, TableId, Uuid};
 use crate::bind::literal_timeout;
 use crate::compile::drop_unsupported::drops_nothing;
 use crate::compile::resolve::Scope;
-use crate::compile::{ddl, describe, explain, function, modify, select, transaction};
+use crate::compile::{describe, explain, modify, schema_batch, select, transaction};
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::{Term, Variables};
 use crate::plan::{Prepared, PreparedKind, ResultColumn};
@@ -46,6 +46,7 @@ pub(super) fn prepare_with_markers(
                 | StatementKind::CreateTable(_)
                 | StatementKind::AlterTable(_)
                 | StatementKind::CreateAggregate(_)
+                | StatementKind::SchemaBatch(_)
                 | StatementKind::PruneView(_)
                 | StatementKind::Truncate(..)
         )
@@ -55,10 +56,7 @@ pub(super) fn prepare_with_markers(
             && (takes_no_markers(kind)
                 || matches!(kind, StatementKind::Explain { explained, .. } if takes_no_markers(explained))) =>
         {
-            Err(PlanError::invalid(format!(
-                "Bind variables are not allowed in {} statements",
-                kind.verb()
-            )))
+            Err(schema_batch::no_markers(kind))
         }
         StatementKind::Explain { explained, .. } if explained.is_about_access() => Err(
             PlanError::invalid(format!("{} has no plan to explain", explained.verb())),
@@ -167,15 +165,12 @@ fn plan(
             let (plan, result) = describe::describe(one, scope);
             return Ok((PreparedKind::Describe(plan), Some(result)));
         }
-        other if other.is_about_access() => PreparedKind::Access,
-        other
-            if let Some(change) =
-                function::plan(other, scope).with_code(DiagnosticCode::Ddl)? =>
-        {
-            PreparedKind::Schema(change)
+        StatementKind::SchemaBatch(batch) => {
+            PreparedKind::SchemaBatch(Arc::new(schema_batch::plan(batch, scope)?))
         }
+        other if other.is_about_access() => PreparedKind::Access,
         other if drops_nothing(other, scope)? => PreparedKind::Nothing,
-        other => match ddl::plan(other, scope).with_code(DiagnosticCode::Ddl)? {
+        other => match schema_batch::change(other, scope)? {
             Some(change) => PreparedKind::Schema(change),
             None => return Err(PlanError::unsupported(other.verb(), span)),
         },
@@ -202,6 +197,7 @@ fn timeouts(kind: &PreparedKind) -> Vec<Term> {
         }
         PreparedKind::Explain(plan) => return timeouts(&plan.explained),
         PreparedKind::Schema(_)
+        | PreparedKind::SchemaBatch(_)
         | PreparedKind::Use(_)
         | PreparedKind::Truncate(..)
         | PreparedKind::PruneView(_)
@@ -231,6 +227,7 @@ fn tables(kind: &PreparedKind, schema: &Schema) -> Vec<(TableId, Uuid)> {
             ..
         })) => Vec::from_iter(schema.table(keyspace, name)),
         PreparedKind::Schema(_)
+        | PreparedKind::SchemaBatch(_)
         | PreparedKind::Use(_)
         | PreparedKind::Nothing
         | PreparedKind::Access

@@ -10,6 +10,7 @@ use cql_types::{TableId, Uuid};
 use crate::expr::{NativeCalls, UserFunctions, Variable};
 use crate::plan::projection::ResultColumn;
 use crate::plan::read::ReadPlan;
+use crate::plan::schema_batch::SchemaBatchPlan;
 use crate::plan::transaction::TransactionPlan;
 use crate::plan::write::{BatchPlan, WritePlan};
 
@@ -50,6 +51,8 @@ pub enum PreparedKind {
     Read(ReadPlan),
     /// A schema change.
     Schema(Change),
+    /// BEGIN SCHEMA BATCH.
+    SchemaBatch(Arc<SchemaBatchPlan>),
     /// USE.
     Use(Arc<str>),
     /// TRUNCATE, with its `USING TIMEOUT`.

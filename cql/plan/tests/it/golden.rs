@@ -251,6 +251,7 @@ fn bind(prepared: &Prepared, text: &str, values: &[Bound<&[u8]>], out: &mut Stri
             Ok(())
         }
         PreparedKind::Schema(_)
+        | PreparedKind::SchemaBatch(_)
         | PreparedKind::Transaction(_)
         | PreparedKind::PruneView(_)
         | PreparedKind::Nothing

@@ -7,6 +7,7 @@ mod names;
 mod properties;
 mod replay;
 mod rows;
+mod schema_batch;
 mod single_row;
 mod sql_habits;
 mod support;

@@ -209,6 +209,7 @@ pub(crate) fn run(
             };
         }
         PreparedKind::Schema(_)
+        | PreparedKind::SchemaBatch(_)
         | PreparedKind::Transaction(_)
         | PreparedKind::PruneView(_)
         | PreparedKind::Use(_)

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cql_types::{TableId, Uuid, WriteTime};
 
+use crate::schema::Schema;
 use crate::table::Table;
 
 /// The source of everything in a change that is neither in the statement nor in the schema.
@@ -43,4 +44,42 @@ pub struct DataCenter {
     pub name: Arc<str>,
     /// How many nodes it has.
     pub nodes: u32,
+}
+
+/// The proposer of changes that are only tried. It counts its IDs and versions.
+#[derive(Debug, Clone)]
+pub struct DryRun {
+    data_centers: Vec<DataCenter>,
+    last: u128,
+}
+
+impl DryRun {
+    /// One for changes to `schema`, which may itself come from a dry run.
+    #[must_use]
+    pub fn new(schema: &Schema, data_centers: Vec<DataCenter>) -> Self {
+        let ids = schema.tables().map(|table| table.id.0);
+        let ids = ids.chain([schema.version()]).map(|id| id.as_u128());
+        // A real UUID has its version in the upper half.
+        let last = ids.filter(|id| id >> 64 == 0).max().unwrap_or(0);
+        Self { data_centers, last }
+    }
+}
+
+impl Proposer for DryRun {
+    fn table_id(&mut self) -> TableId {
+        TableId(self.version())
+    }
+
+    fn version(&mut self) -> Uuid {
+        self.last += 1;
+        Uuid::from_u128(self.last)
+    }
+
+    fn write_time(&self) -> WriteTime {
+        WriteTime(0)
+    }
+
+    fn data_centers(&self) -> Vec<DataCenter> {
+        self.data_centers.clone()
+    }
 }

@@ -5,6 +5,7 @@ use nom::branch::alt;
 use nom::combinator::opt;
 
 use super::clauses::using;
+use super::schema_batch::schema_batch;
 use super::tokens::{Expected, Parsed, Tokens, keyword, name, qualified};
 use super::{access, annotation, ddl, describe, dml, objects, select, transaction};
 use crate::ast::{Statement, StatementKind, UsingKind};
@@ -67,12 +68,7 @@ fn kind(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
             let (rest, delete) = dml::single_delete(rest)?;
             Ok((rest, StatementKind::Delete(Box::new(delete))))
         }
-        Some(Keyword::Begin) => match keyword(Keyword::Transaction)(rest) {
-            Ok((rest, _)) => transaction::transaction
-                .map(|parsed| StatementKind::Transaction(Box::new(parsed)))
-                .parse(rest),
-            Err(_) => dml::batch.map(StatementKind::Batch).parse(rest),
-        },
+        Some(Keyword::Begin) => begin(rest),
         Some(Keyword::Use) => name("a keyspace").map(StatementKind::Use).parse(rest),
         Some(Keyword::Truncate) => {
             let (rest, _) = opt(alt((
@@ -120,6 +116,18 @@ fn kind(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
             }
             input.expect(Expected::Kind("a statement"))
         }
+    }
+}
+
+fn begin(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
+    if let Ok((rest, _)) = keyword(Keyword::Transaction)(input) {
+        let (rest, parsed) = transaction::transaction(rest)?;
+        Ok((rest, StatementKind::Transaction(Box::new(parsed))))
+    } else if let Ok((rest, _)) = keyword(Keyword::Schema)(input) {
+        let (rest, batch) = schema_batch(rest, kind)?;
+        Ok((rest, StatementKind::SchemaBatch(batch)))
+    } else {
+        dml::batch.map(StatementKind::Batch).parse(input)
     }
 }
 

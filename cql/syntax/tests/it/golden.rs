@@ -31,6 +31,7 @@ use rstest::rstest;
 #[case("keyspaces")]
 #[case("names")]
 #[case("objects")]
+#[case("schema_batch")]
 #[case("select")]
 #[case("sql_spellings")]
 #[case("tables")]

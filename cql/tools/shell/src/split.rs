@@ -19,7 +19,7 @@ pub(crate) struct Statement {
 }
 
 /// The tokens that open or close a [`Block`].
-const MARKERS: [&str; 13] = [
+const MARKERS: [&str; 14] = [
     ";",
     "APPLY",
     "BATCH",
@@ -30,6 +30,7 @@ const MARKERS: [&str; 13] = [
     "IF",
     "LOGGED",
     "ROLLBACK",
+    "SCHEMA",
     "START",
     "TRANSACTION",
     "UNLOGGED",
@@ -48,7 +49,11 @@ enum Block {
 impl Block {
     fn opened_by(tokens: [&str; 3]) -> Option<Self> {
         match tokens {
-            [_, "BEGIN", "BATCH" | "UNLOGGED" | "LOGGED" | "COUNTER"] => Some(Self::Batch),
+            [
+                _,
+                "BEGIN",
+                "BATCH" | "UNLOGGED" | "LOGGED" | "COUNTER" | "SCHEMA",
+            ] => Some(Self::Batch),
             [_, "BEGIN" | "START", "TRANSACTION"] => Some(Self::Transaction),
             _ => None,
         }
@@ -367,6 +372,15 @@ mod tests {
             let texts = Vec::from_iter(statements.iter().map(|one| one.text.as_str()));
             assert_eq!((texts, rest), (vec![text, "next;"], None));
         }
+    }
+
+    #[test]
+    fn a_schema_batch_is_one_statement() {
+        let text = "begin schema batch DROP TABLE a;\nCREATE FUNCTION f AS $$ a; $$;\nAPPLY BATCH;";
+        let (statements, rest) = split(&format!("{text} DESCRIBE SCHEMA; BEGIN SCHEMA BATCH a;"));
+        let texts = Vec::from_iter(statements.iter().map(|one| one.text.as_str()));
+        assert_eq!(texts, [text, "DESCRIBE SCHEMA;"]);
+        assert_eq!(rest.unwrap().1, "APPLY BATCH");
     }
 
     #[test]

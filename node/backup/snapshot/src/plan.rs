@@ -3,38 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cql_schema::{Change, DataCenter, Proposer, Replication, Schema, apply};
-use cql_types::{HostId, TableId, Uuid, WriteTime};
+use cql_schema::{Change, DataCenter, DryRun, Replication, Schema, apply};
+use cql_types::{HostId, Uuid};
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::ColdFromIter as _;
 
 use crate::error::StepError;
 use crate::execute::{parse, schema_change};
-
-/// Numbers what is never created.
-struct Trial {
-    data_centers: Vec<DataCenter>,
-    next: u128,
-}
-
-impl Proposer for Trial {
-    fn table_id(&mut self) -> TableId {
-        TableId(self.version())
-    }
-
-    fn version(&mut self) -> Uuid {
-        self.next -= 1;
-        Uuid::from_u128(self.next)
-    }
-
-    fn write_time(&self) -> WriteTime {
-        WriteTime(0)
-    }
-
-    fn data_centers(&self) -> Vec<DataCenter> {
-        self.data_centers.clone()
-    }
-}
 
 /// For each statement, why it would fail. Later ones are tried without it.
 pub(crate) fn plan(
@@ -51,15 +26,12 @@ pub(crate) fn plan(
         name: Arc::from(name),
         nodes,
     });
-    let mut trial = Trial {
-        data_centers: data_centers.collect(),
-        next: u128::MAX,
-    };
     let mut schema = if is_from_scratch {
         Schema::empty(Uuid::nil())
     } else {
         state.schema.clone()
     };
+    let mut trial = DryRun::new(&schema, data_centers.collect());
     let is_finalized = is_from_scratch || state.feature_enabled(ClusterFeature::FINALIZED);
     let mut run = |text: &str| {
         let change = schema_change(&parse(text)?, &schema, &[], is_finalized)?;

@@ -9,8 +9,10 @@
 //! A sole voter skips the barrier, and commits by its own frame.
 
 mod backups;
+mod batch;
 mod budget;
 mod capture;
+mod draft;
 mod migration;
 mod prepare;
 mod propose;
@@ -30,6 +32,7 @@ use node_raft::RequestId;
 use node_topology::{JoinStatus, check_join};
 use system_tables::TableError;
 
+pub use self::batch::BatchPreview;
 use self::capture::{PendingCapture, check_quorums};
 pub use self::migration::preview_import;
 use self::prepare::{CommandBuilder, Preparation, Prepared};
@@ -264,9 +267,10 @@ impl PendingChanges {
         match self.builder.prepare(&change.request, cx.machine, cx.now) {
             Ok(Preparation::Command(prepared)) => {
                 let state = cx.machine.state();
-                if let Some(table) = prepared.outcome.captured
+                let captured = &prepared.outcome.captured;
+                if !captured.is_empty()
                     && let Err(error) =
-                        check_quorums(state, table, &cx.peers.down(state, cx.now.tick), false)
+                        check_quorums(state, captured, &cx.peers.down(state, cx.now.tick), false)
                 {
                     return change.respond(Err(error), cx.out);
                 }
@@ -387,11 +391,10 @@ impl PendingChanges {
             });
             return None;
         }
-        let Some(table) = outcome.captured else {
+        if outcome.captured.is_empty() {
             return Some(outcome);
-        };
+        }
         self.capture = Some(PendingCapture {
-            table,
             outcome,
             index,
             request,

@@ -25,6 +25,19 @@ pub enum Group0Error {
     /// The user lacks the right to it.
     #[error(transparent)]
     Unauthorized(Unauthorized),
+    /// A schema batch was made for another version of the schema.
+    #[error(
+        "The schema has changed: its version is {actual}, and the batch is for {expected}; nothing was changed, so read the schema and plan again"
+    )]
+    SchemaChanged {
+        /// The version of `IF VERSION`.
+        expected: Uuid,
+        /// That of the newest schema.
+        actual: Uuid,
+    },
+    /// The statement of a schema batch with this number, from 1, has failed.
+    #[error("statement {0} of the schema batch: {1}")]
+    InStatement(usize, Box<Self>),
     /// The tablet cannot be moved as requested.
     #[error(transparent)]
     InvalidMove(#[from] TabletMoveError),
@@ -74,7 +87,11 @@ impl Group0Error {
     #[must_use]
     pub fn is_invalid_change(&self) -> bool {
         match self {
-            Self::InvalidMove(_) | Self::InvalidOperation(_) | Self::Schema(_) => true,
+            Self::InvalidMove(_)
+            | Self::InvalidOperation(_)
+            | Self::Schema(_)
+            | Self::SchemaChanged { .. } => true,
+            Self::InStatement(_, error) => error.is_invalid_change(),
             Self::Stopping
             | Self::Unauthorized(_)
             | Self::TooLarge { .. }

@@ -23,7 +23,7 @@ use crate::options::ChangeTimeouts;
 use crate::recovery::{MemberReport, RecoveryError, RecoveryStep, UpgradeState};
 use crate::replication_warnings::unfinished_warning;
 use crate::reports::Reports;
-use crate::request::{Author, ChangeKind, ChangeOutcome, MigrationStep};
+use crate::request::{Author, ChangeKind, ChangeOutcome, MigrationStep, SchemaBatch};
 use crate::rows::history;
 
 /// Changes that may wait. Beyond this, callers wait within their own deadline.
@@ -128,6 +128,12 @@ impl Group0Handle {
         &self.leader
     }
 
+    /// How long a change of the schema may take.
+    #[must_use]
+    pub fn change_timeout(&self) -> Duration {
+        self.timeouts.load().change
+    }
+
     /// Changes the schema; when it returns, every shard of this node has the new state. A change of replication that takes
     /// longer than the timeout goes on, and succeeds with a warning.
     ///
@@ -144,31 +150,81 @@ impl Group0Handle {
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
         let down = author.downtimes.keys().copied().collect();
-        let timeout = self.timeouts.load().change;
-        let deadline = Deadline::after(timeout);
-        // Only the last command changes the schema.
-        let mut outcome = loop {
-            let kind = ChangeKind::Schema(Box::new(change.clone()), author.clone());
-            let outcome = self.request(kind, description, timeout).await?;
-            if !outcome.is_partial {
-                break outcome;
-            }
-        };
-        let Some(request) = outcome.pending else {
-            return Ok(outcome);
-        };
+        let kind = ChangeKind::Schema(Box::new(change), author);
+        let deadline = Deadline::after(self.change_timeout());
+        let mut outcome = self.request_whole(kind, description).await?;
+        if let Some(request) = outcome.pending {
+            let moved = self.await_replication(request, &deadline, down, &outcome.warnings);
+            let unfinished = moved.await.map_err(SchemaError::invalid)?;
+            outcome.warnings.extend(unfinished);
+        }
+        Ok(outcome)
+    }
+
+    /// As [`Group0Handle::change_schema`], for statements that take effect together or not at all. A change of replication
+    /// that fails afterwards is a warning, because the other statements stay in effect.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::change_schema`]; [`Group0Error::SchemaChanged`] and [`Group0Error::InStatement`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn apply_schema_batch(
+        &self,
+        batch: SchemaBatch,
+        author: Author,
+        description: &str,
+    ) -> Result<ChangeOutcome, Group0Error> {
+        let down = BTreeSet::from_iter(author.downtimes.keys().copied());
+        let kind = ChangeKind::SchemaBatch(Arc::new(batch), author);
+        let deadline = Deadline::after(self.change_timeout());
+        let mut outcome = self.request_whole(kind, description).await?;
+        let mut later = Vec::new();
+        for request in &outcome.moves {
+            let moved =
+                self.await_replication(*request, &deadline, down.clone(), &outcome.warnings);
+            later.extend(moved.await.unwrap_or_else(|why| {
+                Some(format!(
+                    "the batch is committed, but a change of replication has failed: {why}"
+                ))
+            }));
+        }
+        outcome.warnings.append(&mut later);
+        Ok(outcome)
+    }
+
+    /// Waits for a change of replication, and returns the warning that it goes on after the deadline.
+    async fn await_replication(
+        &self,
+        request: Uuid,
+        deadline: &Deadline,
+        down: BTreeSet<HostId>,
+        warnings: &[String],
+    ) -> Result<Option<String>, String> {
         // A client that gives up before the response never sees them.
-        for warning in &outcome.warnings {
+        for warning in warnings {
             tracing::warn!(%request, "{warning}");
         }
         if let Ok(done) = deadline.run(self.await_request(request)).await {
-            done.map_err(SchemaError::invalid)?;
-        } else {
-            let (state, obstacles) = (self.states.load(), self.reports.obstacles.load());
-            let warning = unfinished_warning(&state, request, &obstacles, down);
-            outcome.warnings.push(warning);
+            return done.map(|()| None);
         }
-        Ok(outcome)
+        let (state, obstacles) = (self.states.load(), self.reports.obstacles.load());
+        Ok(Some(unfinished_warning(&state, request, &obstacles, down)))
+    }
+
+    /// Requests a change until its last command is applied.
+    async fn request_whole(
+        &self,
+        kind: ChangeKind,
+        description: &str,
+    ) -> Result<ChangeOutcome, Group0Error> {
+        loop {
+            let timeout = self.timeouts.load().change;
+            let outcome = self.request(kind.clone(), description, timeout).await?;
+            if !outcome.is_partial {
+                return Ok(outcome);
+            }
+        }
     }
 
     /// Waits until a topology request that this node knows is done.
@@ -213,16 +269,8 @@ impl Group0Handle {
         login: Option<&Login>,
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
-        loop {
-            let (kind, timeout) = (
-                ChangeKind::Access(Box::new(change.clone()), login.cloned()),
-                self.timeouts.load().change,
-            );
-            let outcome = self.request(kind, description, timeout).await?;
-            if !outcome.is_partial {
-                return Ok(outcome);
-            }
-        }
+        let kind = ChangeKind::Access(Box::new(change.clone()), login.cloned());
+        self.request_whole(kind, description).await
     }
 
     /// Takes a step of the migration of roles and service levels, by as many commands as it needs.
@@ -237,16 +285,8 @@ impl Group0Handle {
         step: MigrationStep,
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
-        loop {
-            let (kind, timeout) = (
-                ChangeKind::Migration(step.clone()),
-                self.timeouts.load().change,
-            );
-            let outcome = self.request(kind, description, timeout).await?;
-            if !outcome.is_partial {
-                return Ok(outcome);
-            }
-        }
+        self.request_whole(ChangeKind::Migration(step), description)
+            .await
     }
 
     /// Removes all rows of a table that were written before. A `timeout` replaces the node's option.

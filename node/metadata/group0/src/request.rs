@@ -1,11 +1,12 @@
 //! A request for a group 0 change, and its outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::Mutation;
-use cql_schema::{Change, SchemaChange};
+use cql_schema::{Change, Schema, SchemaChange, SchemaError};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{Access, AccessChange, GuardrailCounters, Guardrails, Login};
 use node_cluster::backups::BackupChange;
@@ -44,6 +45,8 @@ pub(crate) enum Requester {
 pub(crate) enum ChangeKind {
     /// Of the schema.
     Schema(Box<Change>, Author),
+    /// Of the schema, by several statements.
+    SchemaBatch(Arc<SchemaBatch>, Author),
     /// Of roles, permissions or service levels.
     Access(Box<AccessChange>, Option<Login>),
     /// Of their version 1 tables, or from these to version 2.
@@ -118,6 +121,24 @@ pub enum MigrationStep {
     },
 }
 
+/// Schema statements that take effect together.
+#[derive(Debug)]
+pub struct SchemaBatch {
+    /// The version that the schema must have.
+    pub version: Option<Uuid>,
+    /// In their order.
+    pub statements: Vec<Box<dyn BatchStatement>>,
+}
+
+/// A statement of a [`SchemaBatch`]. It may name tables whose ids and columns are known only when the batch is proposed.
+pub trait BatchStatement: Debug + Send + Sync {
+    /// The change that it asks of the schema that the earlier statements leave.
+    ///
+    /// # Errors
+    /// It makes no sense with that schema.
+    fn compile(&self, schema: &Schema) -> Result<Change, SchemaError>;
+}
+
 /// Who changes the schema, and within which bounds.
 #[derive(Debug, Clone, Default)]
 pub struct Author {
@@ -148,8 +169,12 @@ pub struct ChangeOutcome {
     pub pending: Option<Uuid>,
     /// Whether a change of roles, permissions or service levels had nothing to change.
     pub is_noop: bool,
+    /// The views and global indexes that a schema batch has created.
+    pub builds: Vec<TableId>,
+    /// The requests for the changes of replication that a schema batch has begun, or found pending.
+    pub(crate) moves: Vec<Uuid>,
     /// Whether more commands must follow.
     pub(crate) is_partial: bool,
-    /// The table whose writes must all be captured before the response is sent.
-    pub(crate) captured: Option<TableId>,
+    /// The tables whose writes must all be captured before the response is sent.
+    pub(crate) captured: Vec<TableId>,
 }

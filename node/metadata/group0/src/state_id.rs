@@ -34,7 +34,7 @@ impl StateClock {
     }
 
     /// The id of the state after `last`, and the write time of the local rows that go with it. With `is_apart`, the id has a
-    /// millisecond of its own.
+    /// millisecond of its own. The `room` microseconds before it stay free, for the statements of a schema batch.
     ///
     /// A write time that is ahead of the `corrected` clock must not get into a state: a leader would reject it, or all later
     /// states would have to follow it.
@@ -43,6 +43,7 @@ impl StateClock {
         last: Option<Uuid>,
         (local, corrected): (WriteTime, Option<WriteTime>),
         is_apart: bool,
+        room: i64,
         rng: &mut SeededRng,
     ) -> (Uuid, WriteTime) {
         let mut separate = Self::after(last.map_or(WriteTime(0), write_time));
@@ -53,6 +54,7 @@ impl StateClock {
         if is_apart {
             clock.skip_millisecond();
         }
+        clock.last.0 += room;
         let id = state_id(clock.next(time), rng);
         if corrected.is_some() {
             // This node's local rows must still win over its earlier ones.

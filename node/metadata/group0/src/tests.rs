@@ -1,6 +1,7 @@
 //! Group 0 without I/O: scripts for one node, scenarios for several, and random faults from seeds.
 
 mod backups;
+mod batches;
 mod capture;
 mod cost;
 mod incomplete_ranges;

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use cql_schema::{Change, Schema, Table};
 use cql_syntax::Permission;
@@ -16,7 +16,7 @@ use node_coordinator::{AuditRecord, Coordinator};
 use parking_lot::Mutex;
 
 use crate::policy::Audit;
-use crate::statement::{Statement, StatementKind, described, redacted};
+use crate::statement::{Statement, StatementKind, UtilityKind, described, redacted};
 
 /// The name of a client that has not logged in.
 pub const ANONYMOUS: &str = "anonymous";
@@ -73,6 +73,8 @@ pub(crate) struct AuditTrail {
     username: String,
     source: IpAddr,
     records: Mutex<Vec<AuditRecord>>,
+    /// The consistency level of the request, if that is a schema batch. Its statements are recorded one by one.
+    schema_batch: OnceLock<Consistency>,
 }
 
 impl AuditTrail {
@@ -91,6 +93,13 @@ impl AuditTrail {
         checks: &Checks<'_>,
         schema: &Schema,
     ) {
+        if let (StatementKind::Utility(utility), Some(level)) = (&statement.kind, level)
+            && matches!(utility.kind, UtilityKind::SchemaBatch(_))
+            && !is_denied
+        {
+            self.schema_batch.get_or_init(|| level);
+            return;
+        }
         let also_reads = matches!(&statement.kind, StatementKind::Transaction(one) if one.plan.reads().next().is_some());
         let category = match statement.kind.category() {
             _ if level.is_none() => "PREPARE",
@@ -115,9 +124,48 @@ impl AuditTrail {
             self.record(category, text(), level, None, None);
         }
         let resources = Vec::from_iter(checks.iter().map(|check| check.resource(schema)));
+        self.record_resources(category, text(), level, (is_denied, is_admin), &resources);
+    }
+
+    /// A statement of a schema batch, as if it had come alone to this schema.
+    pub(crate) fn record_batched(
+        &self,
+        text: &str,
+        change: &Change,
+        is_denied: bool,
+        schema: &Schema,
+    ) {
+        let category = if is_denied && !self.wants("DDL") {
+            "AUTH"
+        } else {
+            "DDL"
+        };
+        if self.wants(category) {
+            let (level, resource) = (
+                self.schema_batch.get().copied(),
+                Check::Change(change).resource(schema),
+            );
+            self.record_resources(
+                category,
+                &described(text),
+                level,
+                (is_denied, false),
+                &[resource],
+            );
+        }
+    }
+
+    fn record_resources(
+        &self,
+        category: &'static str,
+        text: &str,
+        level: Option<Consistency>,
+        (is_denied, is_admin): (bool, bool),
+        resources: &[CheckedResource],
+    ) {
         // Each name gets a record, so that a search finds it under a view as well as under the base table.
         let mut subjects = BTreeSet::new();
-        for resource in &resources {
+        for resource in resources {
             let names = resource.names.iter().map(|name| Some(&**name));
             let names = names.chain(resource.names.is_empty().then_some(None));
             subjects
@@ -132,7 +180,7 @@ impl AuditTrail {
             // An attempt is of interest wherever it aims, and so is administration.
             let ignores_filter = is_denied || is_restricted || category == "ADMIN";
             if self.wants(category) && (ignores_filter || self.covers(keyspace, name)) {
-                self.record(category, text(), level, Some(keyspace), name);
+                self.record(category, text, level, Some(keyspace), name);
             }
         }
     }
@@ -168,7 +216,9 @@ impl AuditTrail {
         table: Option<&str>,
     ) {
         let mut records = self.records.lock();
+        // No statement of a schema batch stands for another, and their number has a limit of its own.
         let is_recorded = records.len() >= RECORDS_MAX
+            && self.schema_batch.get().is_none()
             && records
                 .iter()
                 .any(|one| one.keyspace.as_deref() == keyspace && one.table.as_deref() == table);
@@ -219,6 +269,7 @@ impl AuditedRequest {
                 username: username.to_owned(),
                 source,
                 records: Mutex::default(),
+                schema_batch: OnceLock::new(),
             }),
             coordinator: Rc::clone(coordinator),
         })

@@ -46,6 +46,8 @@ pub(crate) struct Caller {
 /// What a statement that is carried out later keeps of its caller.
 pub(crate) struct Requester {
     pub(crate) login: Option<Login>,
+    /// Of its request, if that is audited.
+    pub(crate) trail: Option<Arc<AuditTrail>>,
     /// Held while a hash or a list is made. With one at a time for each connection, none gets far ahead of the others, or has
     /// many responses made that it does not take.
     pub(crate) offload_lock: Arc<Mutex<()>>,
@@ -69,6 +71,7 @@ impl Caller {
         self.is_data_connection.set(true);
         Requester {
             login: self.login().cloned(),
+            trail: self.trail.clone(),
             offload_lock: Arc::clone(&self.offload_lock),
         }
     }
@@ -313,7 +316,10 @@ impl Caller {
                     self.check_table(Permission::Modify, state.schema.base_of(plan.table()))
                 }
                 UtilityKind::List(list) => list.authorize(self.user.as_ref()),
-                UtilityKind::Nothing | UtilityKind::Describe(..) => self.check(User::check_login),
+                // The statements of a schema batch are checked when the schema before each is known.
+                UtilityKind::SchemaBatch(_) | UtilityKind::Nothing | UtilityKind::Describe(..) => {
+                    self.check(User::check_login)
+                }
             },
         }
     }

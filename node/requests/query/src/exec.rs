@@ -6,7 +6,7 @@
 //!                                                └─ DDL, many shards or pages, writes that read ─► a future
 //! ```
 //!
-//! `executor` dispatches to the file of each kind of statement: `read`, `feed`, `write`, `conditional`, `batch`, `transaction`, `ddl`, `prune`, `describe`, `list`, `explain`.
+//! `executor` dispatches to the file of each kind of statement: `read`, `feed`, `write`, `conditional`, `batch`, `transaction`, `ddl`, `schema_batch`, `prune`, `describe`, `list`, `explain`.
 //! `forwarded` runs the transactions that other nodes send to their leader.
 //! What this shard can do by itself runs inline and costs no task and no queue; what another shard can do costs an entry in
 //! its queue; only the rest becomes a future.
@@ -45,6 +45,7 @@ mod prune;
 mod read;
 mod read_reply;
 mod retry;
+mod schema_batch;
 mod schema_sync;
 mod trace;
 mod transaction;

@@ -6,7 +6,7 @@ use cql_mutation::ConditionError;
 use cql_plan::{DiagnosticCode, PlanError, PlanErrorKind};
 use cql_protocol::{Consistency, ErrorBody, ErrorKind, Failures, WriteType};
 use cql_schema::{SchemaError, SchemaErrorKind};
-use cql_syntax::SyntaxError;
+use cql_syntax::{Span, SyntaxError};
 use node_auth::{AccessError, GuardrailViolation, Unauthorized};
 use node_coordinator::{CasError, ClockOutvoted, ReadError, Unavailable, WriteCause, WriteError};
 use node_group0::Group0Error;
@@ -338,6 +338,8 @@ pub(crate) fn truncate(error: &Group0Error, text: &str) -> ErrorBody {
         | Group0Error::TooLarge { .. }
         | Group0Error::InvalidMove(_)
         | Group0Error::InvalidOperation(_)
+        | Group0Error::SchemaChanged { .. }
+        | Group0Error::InStatement(..)
         | Group0Error::Stopping => group0(error, text),
     }
 }
@@ -346,6 +348,10 @@ pub(crate) fn group0(error: &Group0Error, text: &str) -> ErrorBody {
     let kind = match error {
         Group0Error::Schema(error) => return schema(error, text),
         Group0Error::Unauthorized(error) => return unauthorized(error, text),
+        Group0Error::SchemaChanged { .. } => {
+            return invalid(error.to_string()).with_code(DiagnosticCode::SchemaChanged.as_str());
+        }
+        Group0Error::InStatement(number, error) => return in_statement(*number, group0(error, "")),
         Group0Error::TooLarge { .. }
         | Group0Error::InvalidMove(_)
         | Group0Error::InvalidOperation(_) => ErrorKind::Invalid,
@@ -356,6 +362,14 @@ pub(crate) fn group0(error: &Group0Error, text: &str) -> ErrorBody {
         | Group0Error::Stopping => ErrorKind::ServerError,
     };
     ErrorBody::new(kind, error.to_string())
+}
+
+/// The failure of the statement of a schema batch that has this number, from 1.
+pub(crate) fn in_statement(number: usize, error: ErrorBody) -> ErrorBody {
+    ErrorBody {
+        message: format!("Statement {number} of the schema batch: {}", error.message),
+        ..error
+    }
 }
 
 /// A statement that fails its access check.
@@ -376,6 +390,16 @@ fn unauthorized(error: &Unauthorized, text: &str) -> ErrorBody {
 
 /// An invalid schema or role statement.
 pub(crate) fn schema(schema: &SchemaError, text: &str) -> ErrorBody {
+    let subject = schema.subject.as_deref();
+    schema_at(
+        schema,
+        subject.and_then(|name| cql_syntax::find_name(text, name)),
+        text,
+    )
+}
+
+/// The same, with its place in the text.
+pub(crate) fn schema_at(schema: &SchemaError, span: Option<Span>, text: &str) -> ErrorBody {
     let kind = match &schema.kind {
         SchemaErrorKind::Syntax => ErrorKind::SyntaxError,
         SchemaErrorKind::Invalid => ErrorKind::Invalid,
@@ -386,9 +410,8 @@ pub(crate) fn schema(schema: &SchemaError, text: &str) -> ErrorBody {
             table: table.clone(),
         },
     };
-    let subject = schema.subject.as_deref();
     let located = PlanError {
-        span: subject.and_then(|name| cql_syntax::find_name(text, name)),
+        span,
         help: schema.help.clone(),
         ..PlanError::invalid(schema.message.as_str())
     };

@@ -28,6 +28,7 @@ pub(crate) fn check(kind: &PreparedKind, state: &ClusterState) -> Result<(), Err
         // Its coordinator does the calculations.
         PreparedKind::Transaction(plan) => plan.reads().try_for_each(read),
         PreparedKind::Explain(plan) => check(&plan.explained, state),
+        PreparedKind::SchemaBatch(_) => require(true, ClusterFeature::SchemaBatches),
         PreparedKind::Schema(_)
         | PreparedKind::Use(_)
         | PreparedKind::Truncate(..)

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cql_plan::{
     BatchPlan, DescribePlan, DiagnosticCode, ExplainPlan, LiteralTypes, NativeCalls, PlanSummary,
-    Prepared, PreparedKind, ReadPlan, ResultColumn, TransactionPlan, UserCode, UserFunctions,
-    Variable, WritePlan,
+    Prepared, PreparedKind, ReadPlan, ResultColumn, SchemaBatchPlan, TransactionPlan, UserCode,
+    UserFunctions, Variable, WritePlan,
 };
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
 use cql_schema::{Change, Schema, Table};
@@ -155,6 +155,8 @@ pub(crate) struct Utility {
 pub(crate) enum UtilityKind {
     /// Goes through group 0.
     Group0(Group0Statement),
+    /// BEGIN SCHEMA BATCH.
+    SchemaBatch(Arc<SchemaBatchPlan>),
     /// PRUNE MATERIALIZED VIEW.
     PruneView(Box<ReadPlan>),
     /// DROP IF EXISTS of what does not exist.
@@ -435,6 +437,7 @@ impl StatementKind {
             }
             PreparedKind::Use(used) => return Self::Use(used),
             PreparedKind::Schema(change) => UtilityKind::Group0(Group0Statement::Schema(change)),
+            PreparedKind::SchemaBatch(plan) => UtilityKind::SchemaBatch(plan),
             PreparedKind::Truncate(table, timeout) => {
                 UtilityKind::Group0(Group0Statement::Truncate(table, timeout))
             }
@@ -503,7 +506,9 @@ impl StatementKind {
                 }
                 UtilityKind::List(list) if list.is_about_levels() => "ADMIN",
                 UtilityKind::Group0(Group0Statement::Access(_)) | UtilityKind::List(_) => "DCL",
-                UtilityKind::Group0(_) | UtilityKind::Nothing => "DDL",
+                UtilityKind::Group0(_) | UtilityKind::SchemaBatch(_) | UtilityKind::Nothing => {
+                    "DDL"
+                }
                 UtilityKind::PruneView(_) => "DML",
                 UtilityKind::Describe(..) => "OTHER",
             },
@@ -520,6 +525,7 @@ impl StatementKind {
             Self::Utility(utility) => match &utility.kind {
                 UtilityKind::Describe(columns, _) => Some(columns),
                 UtilityKind::Group0(_)
+                | UtilityKind::SchemaBatch(_)
                 | UtilityKind::PruneView(_)
                 | UtilityKind::Nothing
                 | UtilityKind::List(_) => None,

@@ -99,6 +99,8 @@ fn from_group0_error(error: Group0Error) -> WriteError {
         Group0Error::Internal(_) => WriteError::Failed,
         Group0Error::Schema(_)
         | Group0Error::Unauthorized(_)
+        | Group0Error::SchemaChanged { .. }
+        | Group0Error::InStatement(..)
         | Group0Error::InvalidMove(_)
         | Group0Error::InvalidOperation(_)
         | Group0Error::TooLarge { .. } => WriteError::Rejected,

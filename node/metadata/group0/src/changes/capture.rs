@@ -28,7 +28,6 @@ pub(super) fn captured_table(change: &Change, before: &Schema, after: &Schema) -
 /// others are too few to acknowledge a write among themselves.
 #[derive(Debug)]
 pub(super) struct PendingCapture {
-    pub(super) table: TableId,
     pub(super) outcome: ChangeOutcome,
     pub(super) index: u64,
     pub(super) request: Uuid,
@@ -59,7 +58,8 @@ impl PendingCapture {
             .map(|(host, _)| host)
             .filter(lags)
             .collect();
-        Some(check_quorums(state, self.table, &lagging, true).map(|()| self.outcome.clone()))
+        let tables = &self.outcome.captured;
+        Some(check_quorums(state, tables, &lagging, true).map(|()| self.outcome.clone()))
     }
 }
 
@@ -67,15 +67,16 @@ impl PendingCapture {
 /// they also are if they are a quorum of all its replicas.
 pub(super) fn check_quorums(
     state: &ClusterState,
-    table: TableId,
+    tables: &[TableId],
     missing: &BTreeSet<HostId>,
     may_commit: bool,
 ) -> Result<(), Group0Error> {
     let topology = &state.topology;
     let misses = |host: &HostId| missing.contains(host) && !topology.is_excluded(*host);
     let data_center = |host: &HostId| topology.nodes.get(host).map(|node| &node.data_center);
-    let map = state.tablets.get(table).filter(|_| !missing.is_empty());
-    for tablet in map.into_iter().flat_map(|map| map.tablets().iter()) {
+    let tables = tables.iter().filter(|_| !missing.is_empty());
+    let maps = tables.filter_map(|table| state.tablets.get(*table));
+    for tablet in maps.flat_map(|map| map.tablets().iter()) {
         let hosts = || tablet.replicas.iter().map(|replica| replica.host);
         for host in hosts().filter(misses) {
             let local = || hosts().filter(|other| data_center(other) == data_center(&host));

@@ -8,8 +8,10 @@ use node_env::{SeededRng, injected_bug};
 use node_local::LocalFrame;
 use system_tables::Group0Rows;
 
+use super::batch::micros;
 use super::budget::check_growth;
-use super::propose::{Draft, Proposal, propose};
+use super::draft::{Draft, Proposal};
+use super::propose::propose;
 use super::view_rebuilds::may_empty_views;
 use crate::command::{COMMAND_MAX, Command, Format};
 use crate::error::{ApplyError, Group0Error};
@@ -78,21 +80,20 @@ impl CommandBuilder {
             machine.frame_max,
             self.schema_max,
             &mut self.rng,
-        )?;
-        Ok(match proposal {
-            Proposal::Change(draft) => {
-                let description = &request.description;
-                match self.validate(draft, new_state_id, local_time, description, machine) {
-                    Err(Group0Error::Internal(ApplyError::NeedsSpaces(count))) => {
-                        machine.spaces.want(count);
-                        Preparation::NeedsSpace
-                    }
-                    prepared => Preparation::Command(Box::new(prepared?)),
-                }
-            }
-            Proposal::Nothing(outcome) => Preparation::Nothing(outcome),
-            Proposal::NeedsSpace => Preparation::NeedsSpace,
-        })
+        );
+        let description = &request.description;
+        let preparation = proposal.and_then(|proposal| match proposal {
+            Proposal::Change(draft) => self
+                .validate(draft, new_state_id, local_time, description, machine)
+                .map(|prepared| Preparation::Command(Box::new(prepared))),
+            Proposal::Nothing(outcome) => Ok(Preparation::Nothing(outcome)),
+            Proposal::NeedsSpace => Ok(Preparation::NeedsSpace),
+        });
+        if let Err(Group0Error::Internal(ApplyError::NeedsSpaces(count))) = preparation {
+            machine.spaces.want(count);
+            return Ok(Preparation::NeedsSpace);
+        }
+        preparation
     }
 
     /// The id of the next state, and the write time of the local rows that go with it.
@@ -102,7 +103,14 @@ impl CommandBuilder {
         machine: &mut StateMachine,
         now: Now,
     ) -> (Uuid, WriteTime) {
-        let truncates = matches!(kind, ChangeKind::Truncate(_))
+        let room = if let ChangeKind::SchemaBatch(batch, _) = kind {
+            micros(batch.statements.len())
+        } else {
+            0
+        };
+        // Which statements of a batch truncate is known only when they are compiled.
+        let truncates = room > 0
+            || matches!(kind, ChangeKind::Truncate(_))
             || matches!(kind, ChangeKind::Schema(change, _) if change.names_table_id() || may_empty_views(change, machine.state()));
         let has_peers = machine.has_peers();
         let times = (now.local, now.for_states().filter(|_| has_peers));
@@ -110,7 +118,7 @@ impl CommandBuilder {
         let (last, is_apart) = (machine.state_id(), truncates && has_peers);
         machine
             .clock
-            .next_state(last, times, is_apart, &mut self.rng)
+            .next_state(last, times, is_apart, room, &mut self.rng)
     }
 
     /// Encodes and applies a command, and checks all its sizes.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cql_schema::{
     DataCenter, Delta, Diff, Proposer, RateLimit, Schema, SchemaError, Table, TombstoneGcMode,
-    apply,
+    apply, check_batch_step,
 };
 use cql_types::{CqlType, Space, TableId, Uuid, WriteTime, timeuuid_from};
 use node_auth::{
@@ -25,8 +25,10 @@ use node_topology::{
 use system_tables::{Change, Group0, system};
 
 use super::backups::backup_rows;
+use super::batch::propose_batch;
 use super::budget::{Budget, left_for_tablets};
 use super::capture::captured_table;
+use super::draft::{Draft, Proposal};
 use super::migration::{self, check_not_copying};
 use super::restores::Marking;
 use super::role_ids::with_role_ids;
@@ -54,28 +56,15 @@ use crate::versions::Versions;
 /// last of them changes its schema.
 const FORGOTTEN_REPAIRS_MAX: usize = 16_384;
 
-/// The result of preparing a requested change.
-#[derive(Debug)]
-pub(super) enum Proposal {
-    /// There is nothing to change.
-    Nothing(ChangeOutcome),
-    /// It creates or truncates a table, and there is no number left for the new space.
-    NeedsSpace,
-    /// A command.
-    Change(Draft),
-}
-
-/// The content of a command.
-#[derive(Debug, Default)]
-pub(super) struct Draft {
-    pub(super) rows: Change<Group0>,
-    pub(super) spaces: Vec<SpaceChange>,
-    /// The outcome to report once it is applied.
-    pub(super) outcome: ChangeOutcome,
-    /// The schema that the rows must give, if they change schema or roles.
-    pub(super) schema: Option<Schema>,
-    /// The memory budget that they count against.
-    pub(super) budget: Budget,
+/// What a schema statement is proposed with, beside the state.
+#[derive(Clone, Copy)]
+pub(super) struct StatementContext<'a> {
+    pub(super) author: &'a Author,
+    pub(super) requested_at: WriteTime,
+    pub(super) frame_max: usize,
+    pub(super) schema_max: usize,
+    /// In a batch, the schema before its first statement, and the number of this one.
+    pub(super) batch: Option<(&'a Schema, usize)>,
 }
 
 /// Gives ids to new objects.
@@ -156,6 +145,13 @@ pub(super) fn propose(
         rows,
         ..Draft::default()
     };
+    let context = |author| StatementContext {
+        author,
+        requested_at: request.at,
+        frame_max,
+        schema_max,
+        batch: None,
+    };
     let at = write_time(state_id);
     let draft = match &request.kind {
         ChangeKind::Access(change, login) => {
@@ -164,20 +160,12 @@ pub(super) fn propose(
         ChangeKind::Migration(step) => migration_draft(step, state, state_id, frame_max)?,
         ChangeKind::FoundAtVersion1(versions) => founding_draft(versions, state, state_id)?,
         ChangeKind::Schema(change, author) => {
-            let (marking, change) = Marking::of(change, author, state);
-            let mut ids = Ids {
-                state,
-                requested_at: request.at,
-                state_id,
-                rng,
-                supports_table_options: false,
-                marking,
-            };
-            let limits = PlacementLimits {
-                downtimes: &author.downtimes,
-                bytes_max: left_for_tablets(state, schema_max).min(COMMAND_MAX.min(frame_max / 2)),
-            };
-            return statement_proposal(&change, author, &mut ids, spaces, &limits);
+            let (proposal, captured) =
+                propose_statement(change, context(author), state, state_id, spaces, rng)?;
+            return fence_capture(proposal, Vec::from_iter(captured), state, state_id);
+        }
+        ChangeKind::SchemaBatch(batch, author) => {
+            return propose_batch(batch, context(author), state, state_id, spaces, rng);
         }
         ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
         ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
@@ -256,13 +244,39 @@ fn incomplete_draft(
     }
 }
 
+/// The proposal for a schema statement, and the table whose older writes its command must still fence off.
+pub(super) fn propose_statement(
+    change: &cql_schema::Change,
+    context: StatementContext<'_>,
+    state: &ClusterState,
+    state_id: Uuid,
+    spaces: &[Space],
+    rng: &mut SeededRng,
+) -> Result<(Proposal, Option<TableId>), Group0Error> {
+    let (author, entry_max) = (context.author, COMMAND_MAX.min(context.frame_max / 2));
+    let (marking, change) = Marking::of(change, author, state);
+    let mut ids = Ids {
+        state,
+        requested_at: context.requested_at,
+        state_id,
+        rng,
+        supports_table_options: false,
+        marking,
+    };
+    let limits = PlacementLimits {
+        downtimes: &author.downtimes,
+        bytes_max: left_for_tablets(state, context.schema_max).min(entry_max),
+    };
+    statement_proposal(&change, context, &mut ids, spaces, &limits)
+}
+
 fn statement_proposal(
     change: &cql_schema::Change,
-    author: &Author,
+    StatementContext { author, batch, .. }: StatementContext<'_>,
     ids: &mut Ids<'_>,
     spaces: &[Space],
     limits: &PlacementLimits<'_>,
-) -> Result<Proposal, Group0Error> {
+) -> Result<(Proposal, Option<TableId>), Group0Error> {
     let (state, state_id) = (ids.state, ids.state_id);
     let user = author
         .login
@@ -272,6 +286,9 @@ fn statement_proposal(
         .try_for_each(|user| check_schema_change(user, change, &state.schema))?;
     ids.marking.check_progress(change)?;
     let mut delta = checked_delta(change, author, ids)?;
+    if let Some((initial, number)) = batch {
+        check_batch_step(initial, number, &delta)?;
+    }
     let replication = defer_replication(change, &mut delta, state, state_id)?;
     let captured = captured_table(change, &state.schema, &delta.schema);
     let (restores, at) = (restore_rows(change, &delta, ids), write_time(state_id));
@@ -283,7 +300,7 @@ fn statement_proposal(
             draft.rows.add(restores.and(rebuilds.rows));
             // The statement that ends a restore creates no table, so it has taken none of the spaces.
             if !replace_spaces(draft, rebuilds.emptied, state, state_id, spaces) {
-                return Ok(Proposal::NeedsSpace);
+                return Ok((Proposal::NeedsSpace, None));
             }
         }
     } else if matches!(proposal, Proposal::Nothing(_)) && !restores.is_empty() {
@@ -292,10 +309,8 @@ fn statement_proposal(
             ..Draft::default()
         });
     }
-    if let Some(table) = captured {
-        proposal = fence_capture(proposal, table, state, state_id)?;
-    }
-    truncate_given_id(replication.add_to(proposal), change, state, state_id)
+    let proposal = truncate_given_id(replication.add_to(proposal), change, state, state_id)?;
+    Ok((proposal, captured))
 }
 
 /// The rows for the restores that a statement begins, advances or ends.
@@ -317,14 +332,15 @@ fn restore_rows(change: &cql_schema::Change, delta: &Delta, ids: &Ids<'_>) -> Ch
     rows
 }
 
-/// Lets a command fence off the writes to a table that were planned without it.
-fn fence_capture(
+/// Lets a command fence off the writes to some tables that were planned without it.
+pub(super) fn fence_capture(
     proposal: Proposal,
-    table: TableId,
+    tables: Vec<TableId>,
     state: &ClusterState,
     state_id: Uuid,
 ) -> Result<Proposal, Group0Error> {
     let mut draft = match proposal {
+        _ if tables.is_empty() => return Ok(proposal),
         Proposal::Change(draft) if !draft.outcome.is_partial => draft,
         Proposal::Nothing(outcome) => Draft {
             outcome,
@@ -333,7 +349,7 @@ fn fence_capture(
         Proposal::Change(_) | Proposal::NeedsSpace => return Ok(proposal),
     };
     draft.rows.add(capture_fence_rows(state, state_id)?);
-    draft.outcome.captured = Some(table);
+    draft.outcome.captured = tables;
     Ok(Proposal::Change(draft))
 }
 

@@ -11,7 +11,7 @@ use node_topology::{
 };
 use system_tables::{Change, Group0};
 
-use super::propose::{Draft, Proposal};
+use super::draft::{Draft, Proposal};
 use crate::error::Group0Error;
 use crate::features::require;
 use crate::replication_warnings::deletion_warning;

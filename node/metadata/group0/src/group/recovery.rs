@@ -266,7 +266,7 @@ impl Group0 {
             // A collection is overwritten by a deletion just before its time.
             let (times, rng) = ((self.now.local, self.now.for_states()), self.changes.rng());
             let (id, local_time) =
-                (self.machine.clock).next_state(update.state_id, times, true, rng);
+                (self.machine.clock).next_state(update.state_id, times, true, 0, rng);
             let before = &update.applied.state;
             let command = Command {
                 format: Format::Two,

@@ -1,6 +1,6 @@
 //! Schema changes, role changes and TRUNCATE: committed through group 0, then awaited on the other nodes.
 
-mod new_build;
+pub(super) mod new_build;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use cql_protocol::ErrorBody;
-use cql_schema::{Change, CreateIndex, Schema, Table, is_staging_name};
+use cql_schema::{Change, CreateIndex, Schema, Table, check_not_staging};
 use cql_types::HostId;
 use node_auth::Login;
 use node_coordinator::{Coordinator, TablePause};
@@ -69,19 +69,14 @@ impl DdlExecutor {
         })
     }
 
-    /// A dropped table takes its votes with it, so its transactions end first.
-    async fn change_schema(
+    /// Waits for a change of the schema that drops these tables. They take their votes with them, so their transactions end first.
+    pub(super) async fn change_schema(
         &self,
-        change: Change,
-        author: Author,
-        description: &str,
+        dropped: Vec<Arc<Table>>,
+        change: impl Future<Output = Result<ChangeOutcome, Group0Error>>,
     ) -> Result<ChangeOutcome, Group0Error> {
-        let tables = dropped_tables(&change, &self.coordinator.local_shards().state().schema);
-        let pause = Box::pin(TablePause::begin(self.coordinator.strong(), tables)).await;
-        let mut outcome = self
-            .group0
-            .change_schema(change, author, description)
-            .await?;
+        let pause = Box::pin(TablePause::begin(self.coordinator.strong(), dropped)).await;
+        let mut outcome = change.await?;
         if let Some(pause) = pause {
             // A leader that has not applied the DROP would otherwise prepare again.
             let _unconfirmed = self
@@ -102,6 +97,7 @@ impl DdlExecutor {
         Requester {
             login,
             offload_lock,
+            ..
         }: Requester,
         text: &str,
         description: &str,
@@ -110,7 +106,9 @@ impl DdlExecutor {
         if coordinator.clock().is_outvoted() {
             return Err(failure::clock(node_coordinator::ClockOutvoted));
         }
-        refuse_staging_table(&statement)?;
+        if let Group0Statement::Schema(change) = &statement {
+            check_not_staging(change).map_err(|error| failure::invalid(error.message))?;
+        }
         let is_about_access = matches!(statement, Group0Statement::Access(_));
         let build = NewBuild::of(&statement, login.as_ref());
         // A step of a recovery, which changes only this node.
@@ -118,20 +116,12 @@ impl DdlExecutor {
         let log = DdlLog::begin(&statement, login.as_ref(), description);
         let mut outcome = match statement {
             Group0Statement::Schema(mut change) => {
-                if let Change::CreateIndex(
-                    create @ CreateIndex {
-                        partition_key: None,
-                        is_custom: false,
-                        ..
-                    },
-                ) = &mut change
-                    && create.unique.is_empty()
-                    && self.clients.policy.load().defaults_to_sai
-                {
-                    create.class.get_or_insert_with(|| "sai".to_owned());
-                }
-                let author = self.author(login);
-                log.follow(self.change_schema(change, author, description))
+                set_default_class(&mut change, self.clients.policy.load().defaults_to_sai);
+                let dropped = dropped_tables(&change, &coordinator.local_shards().state().schema);
+                let change = self
+                    .group0
+                    .change_schema(change, self.author(login), description);
+                log.follow(self.change_schema(dropped, change))
                     .await
                     .map_err(failed)?
             }
@@ -157,6 +147,19 @@ impl DdlExecutor {
         if is_local {
             return Ok(outcome);
         }
+        self.await_agreement(is_about_access, &mut outcome).await;
+        if let Some(build) = build {
+            outcome.warnings.extend(match &outcome.done {
+                Some(done) => Box::pin(build.wait(coordinator, &self.group0, done, text)).await?,
+                None => Box::pin(build.wait_for_existing(coordinator, &self.group0, text)).await?,
+            });
+        }
+        Ok(outcome)
+    }
+
+    /// Waits until the other nodes have applied a change, and warns of those that are late.
+    pub(super) async fn await_agreement(&self, is_about_access: bool, outcome: &mut ChangeOutcome) {
+        let coordinator = &self.coordinator;
         coordinator.note(|| "Change committed; waiting for the other nodes to apply it".to_owned());
         // Nodes of older versions can only wait for a schema.
         let unconfirmed = coordinator.schema_agreement().wait(|state| {
@@ -180,16 +183,9 @@ impl DdlExecutor {
                 "the change is committed, but some nodes have not confirmed it ({nodes}); they use the previous {subject} until they catch up"
             ));
         }
-        if let Some(build) = build {
-            outcome.warnings.extend(match &outcome.done {
-                Some(done) => Box::pin(build.wait(coordinator, &self.group0, done, text)).await?,
-                None => Box::pin(build.wait_for_existing(coordinator, &self.group0, text)).await?,
-            });
-        }
-        Ok(outcome)
     }
 
-    fn author(&self, login: Option<Login>) -> Author {
+    pub(super) fn author(&self, login: Option<Login>) -> Author {
         let store = self.coordinator.local_shards().replica().store();
         Author {
             login,
@@ -225,7 +221,7 @@ impl DdlExecutor {
 }
 
 /// The tables that a change removes. The transactions of their indexes have a partition in them too.
-fn dropped_tables(change: &Change, schema: &Schema) -> Vec<Arc<Table>> {
+pub(super) fn dropped_tables(change: &Change, schema: &Schema) -> Vec<Arc<Table>> {
     let table = match change {
         Change::DropKeyspace(drop) => {
             let keyspace = schema.keyspace(&drop.name).into_iter();
@@ -257,13 +253,18 @@ fn dropped_tables(change: &Change, schema: &Schema) -> Vec<Arc<Table>> {
     table.into_iter().cloned().collect()
 }
 
-fn refuse_staging_table(statement: &Group0Statement) -> Result<(), ErrorBody> {
-    if let Group0Statement::Schema(Change::CreateTable(create)) = statement
-        && is_staging_name(&create.name)
+/// Makes a plain index a storage-attached one, if the node's options say so.
+pub(super) fn set_default_class(change: &mut Change, defaults_to_sai: bool) {
+    if let Change::CreateIndex(
+        create @ CreateIndex {
+            partition_key: None,
+            is_custom: false,
+            ..
+        },
+    ) = change
+        && create.unique.is_empty()
+        && defaults_to_sai
     {
-        return Err(failure::invalid(
-            "only `messina restore --missing-rows` creates a staging table; name a table with letters, digits and underscores",
-        ));
+        create.class.get_or_insert_with(|| "sai".to_owned());
     }
-    Ok(())
 }

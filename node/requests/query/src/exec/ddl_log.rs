@@ -29,12 +29,23 @@ impl<'s> DdlLog<'s> {
             Group0Statement::Truncate(table, _) => Some(&*table.keyspace),
             Group0Statement::Access(_) => None,
         };
+        let mut log = Self::of_schema(keyspace, login, statement);
+        log.is_schema_change = matches!(change, Group0Statement::Schema(_));
+        log
+    }
+
+    /// For a change of the schema; `keyspace` is `None` if it is about several.
+    pub(super) fn of_schema(
+        keyspace: Option<&str>,
+        login: Option<&Login>,
+        statement: &'s str,
+    ) -> Self {
         Self {
             statement,
             // The name is not checked yet, and may have any length.
             keyspace: keyspace.map(|name| name.chars().take(256).collect()),
             role: login.map(|login| Arc::clone(&login.role)),
-            is_schema_change: matches!(change, Group0Statement::Schema(_)),
+            is_schema_change: true,
             outcome: None,
         }
     }

@@ -27,6 +27,7 @@ use super::offload::OffloadQueue;
 use super::outcome::Outcome;
 use super::read::ReplyHandles;
 use super::read_reply::RowsReply;
+use super::schema_batch::SchemaBatchRequest;
 use super::schema_sync::SchemaSync;
 use super::transaction::TransactionRequest;
 use super::write::{StatementDraft, WriteExecution};
@@ -608,15 +609,25 @@ impl Executor {
         utility: &Arc<Utility>,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
+        let ddl = || DdlExecutor {
+            coordinator: Rc::clone(&self.coordinator),
+            clients: Rc::clone(&self.clients),
+            group0: self.group0.clone(),
+            offload: Rc::clone(&self.offload),
+        };
         match &utility.kind {
             UtilityKind::Group0(statement) => {
-                let ddl = DdlExecutor {
-                    coordinator: Rc::clone(&self.coordinator),
-                    clients: Rc::clone(&self.clients),
-                    group0: self.group0.clone(),
-                    offload: Rc::clone(&self.offload),
+                return Ok(ddl().execute(responder, utility, statement, requester));
+            }
+            UtilityKind::SchemaBatch(plan) => {
+                let request = SchemaBatchRequest {
+                    ddl: ddl(),
+                    schema_sync: Rc::clone(&self.schema_sync),
+                    utility: Arc::clone(utility),
+                    plan: Arc::clone(plan),
+                    requester,
                 };
-                return Ok(ddl.execute(responder, utility, statement, requester));
+                return Ok(Outcome::later(responder, request.respond(responder)));
             }
             UtilityKind::List(list) => {
                 let (state, offload) =

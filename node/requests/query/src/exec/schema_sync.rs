@@ -12,14 +12,16 @@
 
 use std::cell::Cell;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_plan::DiagnosticCode;
 use cql_protocol::{ErrorBody, ErrorKind};
 use cql_types::{HostId, Uuid};
+use node_cluster::ClusterState;
 use node_coordinator::{Coordinator, ShardView};
 use node_env::Deadline;
-use node_group0::Group0Handle;
+use node_group0::{Group0Error, Group0Handle};
 use tokio::sync::Mutex;
 
 /// How long a request waits for its node to catch up.
@@ -35,19 +37,17 @@ struct Barriers {
 }
 
 impl Barriers {
-    /// Whether one that began after this call is passed in time.
-    async fn pass(&self, group0: &Group0Handle) -> bool {
-        let (earlier, deadline) = (self.begun.get(), Deadline::after(BARRIER_TIMEOUT));
-        let passing = async {
-            let mut passed = self.passed.lock().await;
-            if *passed <= earlier {
-                self.begun.set(self.begun.get() + 1);
-                group0.read_barrier(deadline.remaining()).await.ok()?;
-                *passed = self.begun.get();
-            }
-            Some(())
-        };
-        matches!(deadline.run(passing).await, Ok(Some(())))
+    /// Waits until one that began after this call is passed.
+    async fn pass(&self, group0: &Group0Handle, timeout: Duration) -> Result<(), Group0Error> {
+        let (earlier, deadline) = (self.begun.get(), Deadline::after(timeout));
+        let locked = deadline.run(self.passed.lock()).await;
+        let mut passed = locked.map_err(|_| Group0Error::QueueTimeout { waited: timeout })?;
+        if *passed <= earlier {
+            self.begun.set(self.begun.get() + 1);
+            group0.read_barrier(deadline.remaining()).await?;
+            *passed = self.begun.get();
+        }
+        Ok(())
     }
 }
 
@@ -76,6 +76,13 @@ impl SchemaSync {
         }
     }
 
+    /// The state with every change that was committed before this call. It waits for as long as a change would.
+    pub(super) async fn newest_state(&self) -> Result<Arc<ClusterState>, Group0Error> {
+        let timeout = self.group0.change_timeout();
+        self.barriers.pass(&self.group0, timeout).await?;
+        Ok(self.coordinator.state().shared())
+    }
+
     /// After a request has failed under this version of the schema, and has done nothing: a state with a newer one.
     ///
     /// # Errors
@@ -92,7 +99,12 @@ impl SchemaSync {
         // Without a majority every typo would wait in vain.
         let is_worth_it =
             self.group0.leader() != HostId::default() || coordinator.schema_agreement().is_behind();
-        let is_current = is_worth_it && self.barriers.pass(&self.group0).await;
+        let passing = self.barriers.pass(&self.group0, BARRIER_TIMEOUT);
+        let is_current = is_worth_it
+            && matches!(
+                Deadline::after(BARRIER_TIMEOUT).run(passing).await,
+                Ok(Ok(()))
+            );
         let state = coordinator.state();
         if state.schema.version() != version {
             Ok(state)

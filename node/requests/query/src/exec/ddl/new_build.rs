@@ -28,10 +28,16 @@ const SHORT_STRONG_BUILD: Duration = Duration::from_secs(5);
 
 const AWAITS_RESTORE: &str = "The table is being restored, and its views and global and unique indexes are built when that ends; see `messina nodetool health`";
 
+const VIEW_GOES_ON: &str = "The view is still being built, and cannot be read until then; see `messina nodetool viewbuildstatus`";
+
+const UNIQUE_GOES_ON: &str = "The unique index is still being built, and can admit duplicates until then; see `messina nodetool viewbuildstatus`. If rows violate it, `messina nodetool health` says so, and the build ends once they are corrected";
+
+const VIOLATED: &str = "Rows violate the unique index, so it is not built and can admit duplicates; `messina nodetool health` says more, and the build ends once they are corrected";
+
 const NAME_TAKEN: &str = "No unique index was created, because another index has its name; drop that one, or choose another name";
 
 /// The build that a statement begins.
-pub(super) struct NewBuild {
+pub(in crate::exec) struct NewBuild {
     /// The columns, if it is of a unique index.
     unique: Vec<IndexedColumn>,
     /// The keyspace and the table, if it is of an index.
@@ -44,6 +50,10 @@ impl NewBuild {
         let Group0Statement::Schema(change) = statement else {
             return None;
         };
+        Self::of_change(change, login)
+    }
+
+    pub(in crate::exec) fn of_change(change: &Change, login: Option<&Login>) -> Option<Self> {
         let (unique, indexed) = if let Change::CreateIndex(create) = change {
             let table = (create.keyspace.clone(), create.table.clone());
             (create.unique.clone(), Some(table))
@@ -64,7 +74,7 @@ impl NewBuild {
     ///
     /// The CREATE of another client may still give the index up, so this one waits for as long. Then group 0 decides between
     /// the two.
-    pub(super) async fn wait_for_existing(
+    pub(in crate::exec) async fn wait_for_existing(
         &self,
         coordinator: &Coordinator,
         group0: &Group0Handle,
@@ -212,9 +222,9 @@ impl NewBuild {
 
     fn warning(&self, state: &ClusterState) -> &'static str {
         if self.unique.is_empty() {
-            "The view is still being built, and cannot be read until then; see `messina nodetool viewbuildstatus`"
+            VIEW_GOES_ON
         } else if state.builds_views_for_all() {
-            "The unique index is still being built, and can admit duplicates until then; see `messina nodetool viewbuildstatus`. If rows violate it, `messina nodetool health` says so, and the build ends once they are corrected"
+            UNIQUE_GOES_ON
         } else {
             "The unique index is still being built; see `messina nodetool viewbuildstatus`. If rows violate it, it is dropped, and build_failure in system.messina_indexes names them"
         }
@@ -233,6 +243,63 @@ impl NewBuild {
             None => "The unique index was dropped before it was built".to_owned(),
         }
     }
+}
+
+/// Gives the views and global indexes of a schema batch their moment, and returns the warnings of the builds that go on.
+/// The batch has succeeded as a whole, so none of them is given up.
+pub(in crate::exec) async fn wait_for_all(
+    coordinator: &Coordinator,
+    builds: &[TableId],
+) -> Vec<String> {
+    let unbuilt = |state: &ClusterState| {
+        let ids = builds.iter().filter(|id| !state.is_view_built(**id));
+        Vec::from_iter(ids.filter_map(|id| state.schema.table_by_id(*id).cloned()))
+    };
+    let awaits_restore = |state: &ClusterState, view: &Table| {
+        state.view_rebuild(view.id) == Some(ViewRebuild::AwaitsRestore)
+    };
+    let has_ended = |state: &ClusterState| {
+        let is_held = |view: &Arc<Table>| {
+            awaits_restore(state, view) || state.view_violation(view.id).is_some()
+        };
+        unbuilt(state).iter().all(is_held)
+    };
+    let is_strong = {
+        let schema = &coordinator.local_shards().state().schema;
+        let mut views = builds.iter().filter_map(|id| schema.table_by_id(*id));
+        views.any(|view| view.is_strongly_consistent)
+    };
+    let moment = if is_strong {
+        SHORT_STRONG_BUILD
+    } else {
+        SHORT_BUILD
+    };
+    let _may_go_on = Deadline::after(moment)
+        .run(coordinator.await_state(has_ended))
+        .await;
+    if is_strong {
+        // The next request of the client may go to any node.
+        let _unconfirmed = coordinator
+            .schema_agreement()
+            .wait(|state| state.newest_change())
+            .await;
+    }
+    let state = coordinator.local_shards().state();
+    let warning = |view: &Arc<Table>| {
+        let base = state.schema.base_of(view);
+        let index = base.indexes().iter().find(|one| one.table == Some(view.id));
+        let text = match index {
+            _ if awaits_restore(&state, view) => AWAITS_RESTORE,
+            Some(_) if state.view_violation(view.id).is_some() => VIOLATED,
+            Some(index) if index.is_unique() => UNIQUE_GOES_ON,
+            None if view.is_strongly_consistent => VIEW_GOES_ON,
+            // Reads warn until such a build ends.
+            Some(_) | None => return None,
+        };
+        let name = index.map_or(&view.name, |index| &index.name);
+        Some(format!("{}.{name}: {text}", view.keyspace))
+    };
+    Vec::from_iter(unbuilt(&state).iter().filter_map(warning))
 }
 
 /// Drops a new unique index that rows violate. Returns false if it stays, because its transactions have not ended or
