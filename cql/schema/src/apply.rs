@@ -7,6 +7,7 @@ mod alter_table;
 mod annotation;
 mod cdc_log;
 mod column_rules;
+mod conversion;
 mod copy_indexes;
 mod follow_base;
 mod function;
@@ -19,6 +20,7 @@ mod transaction;
 mod user_type;
 mod view;
 
+pub use conversion::{cancel_conversion, finish_conversion};
 pub use proposer::{DataCenter, DryRun, Proposer};
 
 use crate::change::Change;

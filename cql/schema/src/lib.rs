@@ -52,7 +52,7 @@ mod names;
 mod describe;
 
 pub use annotation::{AnnotationKind, Annotations, TypePart};
-pub use apply::{DataCenter, DryRun, Proposer, apply};
+pub use apply::{DataCenter, DryRun, Proposer, apply, cancel_conversion, finish_conversion};
 pub use batch::{BATCH_STATEMENTS_MAX, check_batch_length, check_batch_step};
 pub use builder::TableBuilder;
 pub use change::{

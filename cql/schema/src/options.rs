@@ -77,8 +77,10 @@ pub struct TableOptions {
     pub large_data_guardrails_enabled: bool,
     /// How many tablets it has at least.
     pub tablets: TabletOptions,
-    /// Whether it is strongly consistent whatever its keyspace is. It never changes.
+    /// Whether it is strongly consistent whatever its keyspace is. It is never switched off.
     pub transactional_mode: TransactionalMode,
+    /// The mode to which the table is being converted, or `Off`; no property sets it.
+    pub pending_mode: TransactionalMode,
     /// Change data capture.
     pub cdc: CdcOptions,
 }
@@ -124,6 +126,7 @@ impl Default for TableOptions {
             large_data_guardrails_enabled: defaults::LARGE_DATA_GUARDRAILS_ENABLED,
             tablets: TabletOptions::default(),
             transactional_mode: TransactionalMode::Off,
+            pending_mode: TransactionalMode::Off,
             cdc: CdcOptions::default(),
         }
     }

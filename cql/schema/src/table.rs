@@ -412,6 +412,27 @@ impl Table {
         !self.views().is_empty() && !self.is_strongly_consistent
     }
 
+    /// Whether it is still eventually consistent, and is being converted to a strongly consistent table.
+    #[must_use]
+    pub fn is_converting(&self) -> bool {
+        self.options.pending_mode.is_on()
+    }
+
+    /// Whether it is strongly consistent or is to become so, and must keep the rules of such tables.
+    pub(crate) fn needs_raft_groups(&self) -> bool {
+        self.is_strongly_consistent || self.is_converting()
+    }
+
+    /// The remedy for a statement that needs it to be strongly consistent.
+    #[must_use]
+    pub fn how_to_become_strong(&self) -> &'static str {
+        if self.is_converting() {
+            "wait until its conversion has ended; see system.table_conversions"
+        } else {
+            "convert it with ALTER TABLE ... WITH transactional_mode = 'full'"
+        }
+    }
+
     /// Whether it is the CDC log of another table.
     #[must_use]
     #[inline]

@@ -161,7 +161,7 @@ CREATE TABLE users (id int PRIMARY KEY, a text, b int) WITH transactional_mode =
 CREATE UNIQUE INDEX ON users (a, b);
 -- updated table $KS.users
 CREATE TABLE others LIKE users WITH INDEXES AND transactional_mode = 'off';
--- error INVALID: A unique index needs a strongly consistent table (line 1:13 'others'); create the table WITH transactional_mode = 'full' [errors#definition]
+-- error INVALID: A unique index needs a strongly consistent table (line 1:13 'others'); convert it with ALTER TABLE ... WITH transactional_mode = 'full' [errors#definition]
 CREATE TABLE others LIKE users WITH INDEXES;
 -- created table $KS.others
 INSERT INTO others (id, a, b) VALUES (1, 'x', 1);

@@ -240,7 +240,7 @@ BEGIN TRANSACTION UPDATE t SET v = 1 WHERE k = 1; DELETE v FROM t WHERE k IN (1,
 BEGIN TRANSACTION UPDATE r SET st = 1, v = 1 WHERE k = 1 AND c = 1; UPDATE r SET st = 2, v = 1 WHERE k = 1 AND c = 2; COMMIT TRANSACTION;
 -- error INVALID: Transaction contains multiple updates to the same key and fields: st (line 1:68 'UPDATE r SET st = 2, v = 1 WHERE k = 1 A...'); change each column of a row in one statement [errors#transaction]
 BEGIN TRANSACTION DELETE FROM t WHERE k = 1; DELETE FROM plain WHERE k = 1; COMMIT TRANSACTION;
--- error INVALID: A transaction cannot use $KS.plain, which is not strongly consistent (line 1:57 'plain'); create the table WITH transactional_mode = 'full' [errors#transaction]
+-- error INVALID: A transaction cannot use $KS.plain, which is not strongly consistent (line 1:57 'plain'); convert it with ALTER TABLE ... WITH transactional_mode = 'full' [errors#transaction]
 BEGIN TRANSACTION UPDATE t SET v += 1, v += 2 WHERE k = 1; COMMIT TRANSACTION;
 -- differs from Cassandra: One statement cannot add to a number or text twice.
 -- error SYNTAX_ERROR: Multiple incompatible setting of column v (line 1:39 'v += 2') [errors#transaction]

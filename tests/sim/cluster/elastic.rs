@@ -4,6 +4,7 @@ mod aggregates;
 mod alignment;
 mod availability;
 mod cancellations;
+mod conversion;
 mod data_centers;
 mod feed;
 mod files;

@@ -105,10 +105,7 @@ fn table<'s>(name: &QualifiedName, scope: &Scope<'s>) -> Result<&'s Arc<Table>, 
             "keep the value in a bigint column, and change it with +=",
         )
     } else if !table.is_strongly_consistent {
-        (
-            "not strongly consistent",
-            "create the table WITH transactional_mode = 'full'",
-        )
+        ("not strongly consistent", table.how_to_become_strong())
     } else {
         return Ok(table);
     };

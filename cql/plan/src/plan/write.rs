@@ -131,7 +131,9 @@ impl WritePlan {
     }
 
     /// Whether the statement brings its own write time.
-    pub(crate) fn has_timestamp(&self) -> bool {
+    #[must_use]
+    #[inline]
+    pub fn has_timestamp(&self) -> bool {
         self.timestamp.is_some()
     }
 }
@@ -148,6 +150,12 @@ pub struct BatchPlan {
 }
 
 impl BatchPlan {
+    /// Whether the batch itself has `USING TIMESTAMP`.
+    #[must_use]
+    pub const fn has_timestamp(&self) -> bool {
+        self.timestamp.is_some()
+    }
+
     /// Whether a statement has an `IF` clause. Then it is bound by [`BatchPlan::bind_conditional`].
     #[must_use]
     pub fn is_conditional(&self) -> bool {

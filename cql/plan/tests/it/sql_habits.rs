@@ -147,10 +147,7 @@ const HABITS: &[(&str, Option<&str>)] = &[
         "SELECT * FROM information_schema.tables",
         Some("system_schema.tables"),
     ),
-    (
-        "ALTER TABLE users WITH transactional_mode = 'full'",
-        Some("copy the rows"),
-    ),
+    ("ALTER TABLE users WITH transactional_mode = 'full'", None),
     (
         "CREATE KEYSPACE three WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3}",
         None,

@@ -6,6 +6,7 @@ use cql_types::{ComponentOrder, CqlType, WriteTime};
 
 use super::cdc_log::{check_not_log, follow_option};
 use super::column_rules::{check_constraints, check_ttl_column, checked_mask};
+use super::conversion::{altered_unique_indexes, check_views, set_mode};
 use super::follow_base::altered_views;
 use super::table::{
     MAX_COLUMNS, check_counters, check_tombstone_gc, find, read_column, static_without_clustering,
@@ -19,6 +20,7 @@ use crate::delta::Delta;
 use crate::error::SchemaError;
 use crate::keyspace::Keyspace;
 use crate::names;
+use crate::options::TransactionalMode;
 use crate::table::{Table, TableParts};
 use crate::types;
 
@@ -58,9 +60,11 @@ pub(super) fn alter(
     check_counters(&after)?;
     check_constraints(&after)?;
     check_ttl_column(&after)?;
-    check_tombstone_gc(&after)?;
+    check_tombstone_gc(&after, &after)?;
     follow_option(Some(table), &mut after, transaction);
-    let views = altered_views(transaction.schema, table, &after)?;
+    check_views(transaction.schema, &after)?;
+    let mut views = altered_views(transaction.schema, table, &after)?;
+    views.extend(altered_unique_indexes(table, &after));
     let changes = views.into_iter().chain([after]).map(Into::into).collect();
     let mut delta = transaction.change_tables(&keyspace, version, changes);
     delta.warnings = warnings;
@@ -140,6 +144,9 @@ fn act(
                 properties,
                 transaction.proposer.supports_table_options(),
             )?;
+            if TransactionalMode::set_by(properties).is_some() {
+                warnings.extend(set_mode(parts, table, keyspace)?);
+            }
         }
     }
     Ok(warnings)
@@ -404,7 +411,6 @@ fn with(
     if altered.id.is_some() {
         return Err(SchemaError::config("Cannot alter the id of a table").at("id"));
     }
-    altered.check_same_mode(&table.options)?;
     parts.options = altered.options;
     Ok(altered.warnings)
 }

@@ -100,7 +100,7 @@ pub(super) fn create(
         && targets
             .iter()
             .all(|(column, _)| column.kind == ColumnKind::Regular)
-        && !table.is_strongly_consistent;
+        && !table.needs_raft_groups();
     if is_global || index.is_unique() {
         index.table = Some(transaction.proposer.table_id());
     }
@@ -203,7 +203,7 @@ fn unique_targets<'t>(
     if !table.is_strongly_consistent {
         return refuse(
             "A unique index needs a strongly consistent table",
-            "create the table WITH transactional_mode = 'full'",
+            table.how_to_become_strong(),
         );
     }
     if table.options.default_time_to_live > 0 {

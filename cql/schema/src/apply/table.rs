@@ -49,6 +49,7 @@ pub(super) fn create(
             };
             check_not_log(model, "create a table like")?;
             let mut options = model.options.clone();
+            options.pending_mode = TransactionalMode::Off;
             options
                 .security_label
                 .take_if(|_| !create.copies.security_labels);
@@ -109,7 +110,7 @@ pub(super) fn create(
     check_counters(&table)?;
     check_constraints(&table)?;
     check_ttl_column(&table)?;
-    check_tombstone_gc(&table)?;
+    check_tombstone_gc(&table, &table)?;
     follow_option(None, &mut table, transaction);
     let mut delta = transaction.change_tables(&keyspace, table.version, vec![table.into()]);
     delta.warnings = altered.warnings;
@@ -122,7 +123,15 @@ fn is_strongly_consistent(
     options: &TableOptions,
 ) -> Result<bool, SchemaError> {
     let is_transactional = options.transactional_mode.is_on();
-    if is_transactional && keyspace.uses_vnodes() {
+    if is_transactional {
+        check_tablets(keyspace)?;
+    }
+    Ok(is_transactional || keyspace.is_strongly_consistent)
+}
+
+/// Only tablets have Raft groups.
+pub(super) fn check_tablets(keyspace: &Keyspace) -> Result<(), SchemaError> {
+    if keyspace.uses_vnodes() {
         return Err(SchemaError::config(format!(
             "Transactions need tablets, and keyspace {} uses vnodes",
             keyspace.name
@@ -130,7 +139,7 @@ fn is_strongly_consistent(
         .at(TransactionalMode::NAME)
         .help("create the table in a keyspace without tablets = {'enabled': false}"));
     }
-    Ok(is_transactional || keyspace.is_strongly_consistent)
+    Ok(())
 }
 
 /// The id of a new table or view: that of `WITH ID`, or a fresh one.
@@ -174,8 +183,8 @@ pub(super) fn check_counters(table: &Table) -> Result<(), SchemaError> {
 }
 
 /// A replica that has missed entries of the Raft log copies the rows of another, and must find the tombstones among them.
-pub(super) fn check_tombstone_gc(table: &Table) -> Result<(), SchemaError> {
-    if !table.is_strongly_consistent || table.options.tombstone_gc.awaits_repair() {
+pub(super) fn check_tombstone_gc(base: &Table, table: &Table) -> Result<(), SchemaError> {
+    if !base.needs_raft_groups() || table.options.tombstone_gc.awaits_repair() {
         return Ok(());
     }
     Err(SchemaError::config(

@@ -75,8 +75,7 @@ pub(super) fn create(
     base_parts.dependents.views.push(parts.id);
     let base = Table::from_parts(base_parts).map_err(|error| table_error(&error))?;
     let view = parts.into_table(&base)?;
-    check_strong_options(&view)?;
-    check_strong_key(&base, &view)?;
+    check_strong(&base, &view)?;
     Ok(Delta {
         warnings: altered.warnings,
         ..transaction.change_tables(&keyspace, version, vec![base.into(), view.into()])
@@ -108,19 +107,21 @@ fn check_base(base: &Table, transaction: &Transaction<'_>) -> Result<(), SchemaE
     Err(SchemaError::invalid(why).at(&base.name))
 }
 
-fn check_strong_options(view: &Table) -> Result<(), SchemaError> {
+/// Checks a view against the rules of strongly consistent tables, if its table is one or is to become one.
+pub(super) fn check_strong(base: &Table, view: &Table) -> Result<(), SchemaError> {
     let is_deferred = view
         .view
         .as_ref()
         .is_some_and(|view| !view.synchronous_updates);
-    if view.is_strongly_consistent && is_deferred {
+    if base.needs_raft_groups() && is_deferred {
         return Err(SchemaError::invalid(
             "The view of a strongly consistent table is updated in the transaction of each write",
         )
         .at(SYNCHRONOUS_UPDATES)
         .help("leave synchronous_updates out"));
     }
-    check_tombstone_gc(view)
+    check_tombstone_gc(base, view)?;
+    check_strong_key(base, view)
 }
 
 /// A strongly consistent view has exactly one row for each base row, so both tables must tell the same keys apart.
@@ -133,7 +134,7 @@ fn check_strong_key(base: &Table, view: &Table) -> Result<(), SchemaError> {
                 .is_some_and(|own| own.kind != column.kind)
     };
     match base.columns().iter().find(has_moved) {
-        Some(column) if view.is_strongly_consistent => Err(SchemaError::invalid(format!(
+        Some(column) if base.needs_raft_groups() => Err(SchemaError::invalid(format!(
             "The view of a strongly consistent table cannot move the decimal column {} between partition key and clustering key: 9.5 and 9.50 are two partition keys, but one clustering key",
             column.name
         ))
@@ -357,7 +358,7 @@ pub(super) fn alter(
     parts.options = altered.options;
     parts.synchronous_updates = synchronous_updates.unwrap_or(parts.synchronous_updates);
     let mut after = parts.into_table(&base)?;
-    check_strong_options(&after)?;
+    check_strong(&base, &after)?;
     let delta = if after == *view {
         transaction.nothing()
     } else {

@@ -2,6 +2,7 @@
 
 use cql_spec::options::{Rule, TRANSACTIONAL_MODES};
 
+use crate::change::PropertyValue;
 use crate::error::SchemaError;
 use crate::options::property::Reader;
 use crate::options::rule::check_all;
@@ -24,6 +25,20 @@ impl TransactionalMode {
 
     /// The name of YugabyteDB's option.
     pub(crate) const ALIAS: &'static str = "transactions";
+
+    /// The entry in `system_schema.tables.extensions` with the mode to which a table is being converted.
+    pub const PENDING: &'static str = "transactional_migration_to";
+
+    /// The mode that the properties of a statement set, if they set a valid one.
+    #[must_use]
+    pub fn set_by(properties: &[(String, PropertyValue)]) -> Option<Self> {
+        let mut properties = Reader::all(properties).ok()?.into_iter();
+        properties.find_map(|property| match property.name {
+            Self::NAME => Self::parse(property).ok(),
+            Self::ALIAS => Self::parse_alias(property).ok(),
+            _ => None,
+        })
+    }
 
     /// Whether the table is strongly consistent in any keyspace, also for reads at ONE.
     #[must_use]

@@ -89,14 +89,16 @@ impl TableOptions {
 }
 
 impl AlteredOptions {
-    /// Tablets get their Raft groups when their table is created, so no other statement may change the mode.
+    /// A view has the mode of its table.
     pub(crate) fn check_same_mode(&self, before: &TableOptions) -> Result<(), SchemaError> {
         if self.options.transactional_mode == before.transactional_mode {
             return Ok(());
         }
-        Err(SchemaError::invalid("Only CREATE TABLE can set transactional_mode")
-            .at(TransactionalMode::NAME)
-            .help("create another table and copy the rows; views have the mode of their table, and a keyspace with consistency = 'global' takes transactions without it"))
+        Err(
+            SchemaError::invalid("A materialized view has the transactional_mode of its table")
+                .at(TransactionalMode::NAME)
+                .help("set the option with ALTER TABLE, which also converts the views"),
+        )
     }
 
     fn apply(&mut self, property: Reader<'_>) -> Result<(), SchemaError> {

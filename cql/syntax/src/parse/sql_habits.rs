@@ -6,7 +6,7 @@
 const VIEW: &str = "write CREATE MATERIALIZED VIEW v AS SELECT ... WHERE c IS NOT NULL AND id IS NOT NULL PRIMARY KEY (c, id); every view stores its rows";
 const IDS: &str =
     "use a uuid column, and insert uuid(); there are no sequences or generated columns";
-const UNIQUE: &str = "use a unique index: create the table WITH transactional_mode = 'full', then CREATE UNIQUE INDEX ON t (column)";
+const UNIQUE: &str = "use a unique index: create or alter the table WITH transactional_mode = 'full', then CREATE UNIQUE INDEX ON t (column)";
 const FOREIGN: &str =
     "omit it, and check the other row in a transaction; there are no foreign keys";
 const DEFAULT: &str = "give the value in each INSERT, such as current_timestamp() or uuid(); columns have no default values";

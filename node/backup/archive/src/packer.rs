@@ -45,7 +45,8 @@ impl<'s> Packer<'s> {
     pub(crate) fn add_frame(&mut self, body: &[u8]) {
         for (time, space, mutation) in dated_mutations(body).into_iter().flatten() {
             let table = table_of(mutation).and_then(|id| *self.spaces.tables.get(&id)?);
-            if table.is_some_and(|table| table.is_strongly_consistent) {
+            // A frame may be older than the conversion of its table.
+            if table.is_some_and(|table| time > table.strong_since) {
                 // Only the frames of Raft groups have an assigned time. A repair would give part of a transaction a time of its own.
                 if !has_assigned_time(body) {
                     continue;
@@ -135,7 +136,7 @@ impl<'s> Packer<'s> {
             if let Some(mutation) = rest.get(..u32::from_le_bytes(*length) as usize)
                 && let Some(id) = table_of(mutation)
                 && let Some(table) = self.spaces.tables.get(&id).copied().flatten()
-                && table.is_strongly_consistent
+                && table.is_strongly_consistent()
                 && Mutation::decode(mutation).is_ok()
             {
                 self.push(time, table.truncation, mutation);

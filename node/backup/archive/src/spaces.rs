@@ -14,7 +14,14 @@ const DEAD_MICROS: i64 = 600_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct UserTable {
     pub(crate) truncation: i64,
-    pub(crate) is_strongly_consistent: bool,
+    /// Its writes after this time have come through Raft logs; `i64::MAX` if it is eventually consistent.
+    pub(crate) strong_since: i64,
+}
+
+impl UserTable {
+    pub(crate) const fn is_strongly_consistent(self) -> bool {
+        self.strong_since < i64::MAX
+    }
 }
 
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -76,7 +83,11 @@ impl Spaces {
                     && !cql_schema::is_staging_name(&table.name);
                 let user = is_saved.then(|| UserTable {
                     truncation: state.truncation(table.id).0,
-                    is_strongly_consistent: table.is_strongly_consistent,
+                    strong_since: match state.conversion(table.id).and_then(|one| one.last_time) {
+                        Some(time) => time.0,
+                        None if table.is_strongly_consistent => i64::MIN,
+                        None => i64::MAX,
+                    },
                 });
                 tables.insert(table.id, user);
             }
@@ -104,7 +115,7 @@ impl Spaces {
     ) -> bool {
         for (id, table) in &tables {
             // The writes of a strongly consistent table count only once they are committed.
-            let Some(table) = table.filter(|table| !table.is_strongly_consistent) else {
+            let Some(table) = table.filter(|table| !table.is_strongly_consistent()) else {
                 continue;
             };
             let known = self.truncations.entry(HexId::from(id.0)).or_default();

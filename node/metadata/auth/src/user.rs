@@ -422,6 +422,7 @@ pub fn is_public(table: &Table) -> bool {
         system::peers::TABLE.id(),
         system::peers_v2::TABLE.id(),
         system::size_estimates::TABLE.id(),
+        system::table_conversions::TABLE.id(),
         system::table_estimates::TABLE.id(),
         system::unsupported_features::TABLE.id(),
         system::versions::TABLE.id(),

@@ -13,6 +13,7 @@ pub mod backups;
 pub mod bugs;
 mod cdc_rows;
 mod column_rule_rows;
+mod conversion;
 mod dependent_rows;
 mod drain;
 mod feature;
@@ -51,6 +52,7 @@ mod transition;
 mod view_builds;
 
 pub use cdc_rows::{cdc_generation_rows, cdc_streams_timestamp};
+pub use conversion::{Conversion, ConversionStage};
 pub use drain::{Drain, VersionHold};
 pub use feature::{ClusterFeature, PREVIOUS_RELEASE};
 pub use healing::Healing;

@@ -235,11 +235,13 @@ fn load_properties(
         Some(bytes) => TombstoneGc::from_bytes(bytes)
             .ok_or_else(|| invalid(full.clone(), "unknown tombstone_gc"))?,
     };
-    let transactional_mode = match row.extensions.get(TransactionalMode::NAME) {
-        None => default.transactional_mode,
+    let mode = |name| match row.extensions.get(name) {
+        None => Ok(TransactionalMode::Off),
         Some(bytes) => TransactionalMode::from_bytes(bytes)
-            .ok_or_else(|| invalid(full.clone(), "unknown transactional_mode"))?,
+            .ok_or_else(|| invalid(full.clone(), "unknown transactional_mode")),
     };
+    let transactional_mode = mode(TransactionalMode::NAME)?;
+    let pending_mode = mode(TransactionalMode::PENDING)?;
     let cdc = match row.extensions.get(CdcOptions::NAME) {
         None => default.cdc,
         Some(bytes) => {
@@ -259,6 +261,7 @@ fn load_properties(
             gc_grace_seconds: option("gc_grace_seconds", row.gc_grace_seconds)?,
             tombstone_gc,
             transactional_mode,
+            pending_mode,
             bloom_filter_fp_chance: row.bloom_filter_fp_chance,
             caching: row.caching,
             compaction: row.compaction,

@@ -8,6 +8,7 @@ use cql_types::{HostId, Seconds, ShardId, Space, Token, Uuid, WriteTime};
 use system_tables::system;
 use system_tables::types::{NodeState, SpaceState, TabletReplica as TabletReplicaRow};
 
+use crate::conversion::Conversion;
 use crate::healing::Healing;
 use crate::load_error::{LoadError, invalid, non_negative};
 use crate::raft_group::{Founding, MERGE_TASK, Merged, RaftGroup};
@@ -70,6 +71,7 @@ pub(crate) fn reload_tablets(
 
 fn with_statics(map: TabletMap, statics: &system::tablets::extended::Static) -> TabletMap {
     map.with_ballot_floor(statics.ballot_floor.map_or(WriteTime::MIN, WriteTime))
+        .with_conversion(Conversion::of_row(statics))
 }
 
 fn load_tablet(

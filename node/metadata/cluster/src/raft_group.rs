@@ -36,7 +36,7 @@ pub struct Founding {
     pub merged: Option<Merged>,
 }
 
-/// What a group that a merge has founded begins with.
+/// What a group begins with that a merge or a conversion has founded on existing rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Merged {
     /// The lowest id of its founders.

@@ -345,6 +345,7 @@ fn options_row(table: &Table) -> system_schema::tables::Row {
                     TransactionalMode::NAME,
                     options.transactional_mode.to_bytes(),
                 ),
+                (TransactionalMode::PENDING, options.pending_mode.to_bytes()),
             ]
             .into_iter()
             .filter_map(|(name, bytes)| Some((name.to_owned(), bytes?))),

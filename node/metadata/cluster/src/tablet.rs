@@ -12,6 +12,7 @@ use std::sync::Arc;
 use cql_schema::{MapEntries, PersistentMap};
 use cql_types::{HostId, Partitioner, Seconds, ShardId, TableId, Token, Uuid, WriteTime};
 
+use crate::conversion::Conversion;
 use crate::raft_group::RaftGroup;
 use crate::transition::Transition;
 
@@ -247,6 +248,7 @@ impl Index<usize> for TabletList {
 pub struct TabletMap {
     tablets: TabletList,
     ballot_floor: WriteTime,
+    conversion: Option<Arc<Conversion>>,
     /// How many tablets name each node among their old or new replicas, ascending by node.
     hosts: Arc<Vec<(HostId, usize)>>,
     /// How many tablets are in transition.
@@ -259,6 +261,7 @@ impl PartialEq for TabletMap {
     fn eq(&self, other: &Self) -> bool {
         self.tablets.0 == other.tablets.0
             && self.ballot_floor == other.ballot_floor
+            && self.conversion == other.conversion
             && self.hosts == other.hosts
             && self.transitions == other.transitions
             && self.is_strongly_consistent == other.is_strongly_consistent
@@ -374,6 +377,7 @@ impl TabletMap {
         let mut map = Self {
             tablets: TabletList::default(),
             ballot_floor: WriteTime::MIN,
+            conversion: None,
             hosts: Arc::default(),
             transitions: 0,
             is_strongly_consistent: rows.first().is_some_and(|row| row.0.raft_group.is_some()),
@@ -422,9 +426,9 @@ impl TabletMap {
             }
             map.tablets.0.insert(last_token, new);
         }
-        if map.tablets.0.get(Token::MAX).is_none() {
-            return Err(TabletMapError::Incomplete);
-        }
+        let last = map.tablets.0.get(Token::MAX);
+        let last = last.ok_or(TabletMapError::Incomplete)?;
+        map.is_strongly_consistent = last.tablet.raft_group.is_some();
         Ok(map)
     }
 
@@ -453,6 +457,19 @@ impl TabletMap {
             ballot_floor,
             ..self
         }
+    }
+
+    pub(crate) fn with_conversion(self, conversion: Option<Conversion>) -> Self {
+        Self {
+            conversion: conversion.map(Arc::new),
+            ..self
+        }
+    }
+
+    /// The last conversion of its table as it is stored; see [`ClusterState::conversion`](crate::ClusterState::conversion).
+    #[must_use]
+    pub fn conversion(&self) -> Option<&Conversion> {
+        self.conversion.as_deref()
     }
 
     /// Whether it was made [from another map](Self::with_rows), and not read whole.

@@ -24,6 +24,7 @@ pub struct Tablets {
     bases: PersistentMap<TableId, TableId>,
     indexes: Indexes,
     strongly_consistent: RedBlackTreeSetSync<TableId>,
+    converting: RedBlackTreeSetSync<TableId>,
     /// How often the tablets of this node have moved while this process runs.
     moves: u64,
 }
@@ -247,6 +248,18 @@ impl Tablets {
         self.strongly_consistent.iter().copied()
     }
 
+    /// The tables with a stored conversion that has not ended.
+    pub fn converting(&self) -> impl Iterator<Item = TableId> {
+        self.converting.iter().copied()
+    }
+
+    /// Whether there are any.
+    #[must_use]
+    #[inline]
+    pub fn has_conversions(&self) -> bool {
+        !self.converting.is_empty()
+    }
+
     /// Grows whenever a shard of this node gains or loses tokens, or begins or ceases to be read
     /// for some; tables that come and go do not count.
     #[must_use]
@@ -294,6 +307,12 @@ impl Tablets {
             self.strongly_consistent.insert_mut(table);
         } else if self.strongly_consistent.contains(&table) {
             self.strongly_consistent.remove_mut(&table);
+        }
+        let conversion = map.as_ref().and_then(TabletMap::conversion);
+        if conversion.is_some_and(|conversion| !conversion.has_ended()) {
+            self.converting.insert_mut(table);
+        } else if self.converting.contains(&table) {
+            self.converting.remove_mut(&table);
         }
         match map {
             Some(map) => self.maps.insert(table, Arc::new(map)),

@@ -5,6 +5,8 @@ pub(crate) use node_cluster::bugs::{
 };
 
 node_env::declare_bugs! {
+    /// A conversion ends although its tablets have moved since their replicas were compared.
+    ConvertChangedTablets,
     /// A member of group 0 forgets the other members at a restart.
     ForgetMembers,
     /// It forgets its vote at a restart.

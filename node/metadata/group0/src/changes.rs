@@ -12,6 +12,7 @@ mod backups;
 mod batch;
 mod budget;
 mod capture;
+pub(crate) mod conversion;
 mod draft;
 mod migration;
 mod prepare;

@@ -18,6 +18,7 @@ use node_topology::{
 use system_tables::system;
 use tokio::sync::{mpsc, oneshot};
 
+use crate::changes::conversion::ConversionStep;
 use crate::error::{Group0Error, RaftTimeout, StopCause};
 use crate::options::ChangeTimeouts;
 use crate::recovery::{MemberReport, RecoveryError, RecoveryStep, UpgradeState};
@@ -398,6 +399,22 @@ impl Group0Handle {
                 return Ok(());
             }
         }
+    }
+
+    /// Takes a step of the conversion of a table. This node has applied it when it returns, but it may have had no effect.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::report_view_build`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn convert(&self, table: TableId, step: ConversionStep) -> Result<(), Group0Error> {
+        let description = format!("convert table {table}");
+        let (kind, timeout) = (
+            ChangeKind::Conversion(table, step),
+            self.timeouts.load().change,
+        );
+        self.request(kind, &description, timeout).await.map(drop)
     }
 
     /// Puts the later ballots of a table above `floor`. This node has applied that when it returns.

@@ -78,6 +78,7 @@ mod versions;
 #[cfg(test)]
 mod tests;
 
+pub use changes::conversion::ConversionStep;
 pub use changes::{BatchPreview, preview_import, preview_schema_change, sets_replication};
 pub use command::CommandError;
 pub use discovery::{Discovery, DiscoveryOutcome, InitState, SeedStatus};

@@ -16,6 +16,7 @@ use node_topology::{
     TopologyStep,
 };
 
+use crate::changes::conversion::ConversionStep;
 use crate::recovery::markers::UpgradeState;
 use crate::versions::Versions;
 
@@ -59,6 +60,8 @@ pub(crate) enum ChangeKind {
     ViewBuild(TableId, BuiltTokens),
     /// Keeps the unique index with this table, whatever its build finds.
     KeepIndex(TableId),
+    /// Takes a step of the conversion of a table.
+    Conversion(TableId, ConversionStep),
     /// Records a repair.
     Repair(RepairRecord),
     /// Changes the possibly incomplete ranges.

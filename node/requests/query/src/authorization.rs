@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::audit::{AuditTrail, Check, Checks};
 use crate::failure;
+use crate::held;
 use crate::rights::Rights;
 use crate::shedding::Wait;
 use crate::statement::{
@@ -138,6 +139,10 @@ impl Caller {
         level: Consistency,
         state: &ClusterState,
     ) -> Result<(), ErrorBody> {
+        if state.tablets.has_conversions() {
+            let is_write = matches!(statement.kind, StatementKind::Write(_));
+            held::check(state, statement.table_ids(), is_write)?;
+        }
         let was_allowed = |permission, table: &Table| {
             // Without logins there is nothing to find out but whether it works.
             self.user

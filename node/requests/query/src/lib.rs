@@ -28,6 +28,7 @@ mod events;
 mod exec;
 mod failure;
 mod features;
+mod held;
 mod inbound;
 mod latency;
 mod limits;

@@ -131,6 +131,17 @@ impl WriteStatement {
         matches!(self, Self::One(plan) if plan.bypasses_guardrails())
     }
 
+    /// The tables that it writes with `USING TIMESTAMP`.
+    #[inline]
+    pub(crate) fn tables_with_timestamps(&self) -> impl Iterator<Item = TableId> {
+        let is_for_all = matches!(self, Self::Batch(batch) if batch.has_timestamp());
+        let plans = self
+            .plans()
+            .iter()
+            .filter(move |plan| is_for_all || plan.has_timestamp());
+        plans.map(|plan| plan.table().id)
+    }
+
     pub(crate) fn plans(&self) -> &[Arc<WritePlan>] {
         match self {
             Self::One(plan) => std::slice::from_ref(plan),
@@ -185,6 +196,11 @@ const ITEM_BYTES: usize = 256;
 const SHOWN_BYTES: usize = 4 << 10;
 
 impl Statement {
+    /// The tables that it was planned against.
+    pub(crate) fn table_ids(&self) -> impl Iterator<Item = TableId> {
+        self.tables.iter().map(|(id, _)| *id)
+    }
+
     /// Parses and plans a statement.
     ///
     /// # Errors

@@ -35,4 +35,6 @@ node_env::declare_bugs! {
     CdcLogInOwnFrame,
     /// A write that is acknowledged late gets no copy for the feed.
     CdcWithoutLateCopy,
+    /// A replica takes writes while its table is frozen for a conversion, and past the Raft log afterwards.
+    WriteToFrozenTable,
 }

@@ -12,6 +12,8 @@ pub struct Origin {
     /// The level at which its views must have it before it is acknowledged. `None` for a hint or repair: that waits for no view,
     /// and cannot count on the other base replicas to serve their partners.
     pub level: Option<Consistency>,
+    /// Whether a repair brings it from another replica, which a [frozen](node_cluster::ClusterState::is_frozen) table allows.
+    pub is_repair: bool,
 }
 
 /// Why a write may be applied.
@@ -41,6 +43,7 @@ impl From<Fence> for Origin {
             assigned: None,
             fencing_token: FencingToken::Fenced(fence),
             level: None,
+            is_repair: false,
         }
     }
 }
@@ -53,6 +56,7 @@ impl Origin {
             assigned,
             fencing_token: FencingToken::Planned(state),
             level: Some(Consistency::One),
+            is_repair: false,
         }
     }
 
@@ -63,6 +67,16 @@ impl Origin {
             assigned,
             fencing_token: FencingToken::Local,
             level: Some(Consistency::One),
+            is_repair: false,
+        }
+    }
+
+    /// Of the rows that a repair brings.
+    #[must_use]
+    pub fn repair(fence: Fence) -> Self {
+        Self {
+            is_repair: true,
+            ..fence.into()
         }
     }
 

@@ -17,6 +17,7 @@ use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime, timeuuid_micr
 use node_cluster::{
     ClusterFeature, ClusterState, ReplicaSets, SpaceAssignment, Tablet, TabletMap, TabletReplica,
 };
+use node_env::injected_bug;
 use node_storage::SpaceRange;
 
 use crate::error::WriteError;
@@ -56,6 +57,7 @@ pub struct Route {
     /// Whether other nodes keep any of them, too. Raft groups count as that: no shard may write to their tablets by itself.
     has_remote_replicas: bool,
     has_transitions: bool,
+    is_frozen: bool,
     factors: ReplicationFactors,
     /// This node.
     host: HostId,
@@ -234,6 +236,13 @@ impl Route {
         self.tablets.is_strongly_consistent()
     }
 
+    /// See [`ClusterState::is_frozen`].
+    #[must_use]
+    #[inline]
+    pub fn is_frozen(&self) -> bool {
+        self.is_frozen
+    }
+
     /// Whether a node is in the data center that its keyspace prefers for Raft leaders, if it prefers one.
     #[must_use]
     pub fn is_in_leader_data_center(&self, host: HostId) -> bool {
@@ -395,6 +404,13 @@ impl ShardView {
         mutations.all(|one| self.knows_columns_of(one.table, &one.update))
     }
 
+    /// Whether the table of one of these mutations [is frozen](ClusterState::is_frozen).
+    #[must_use]
+    pub fn is_any_frozen(&self, mutations: &[Mutation]) -> bool {
+        let mut routes = mutations.iter().filter_map(|one| self.route(one.table));
+        routes.any(|route| route.is_frozen())
+    }
+
     pub(crate) fn knows_columns_of(&self, table: TableId, update: &PartitionUpdate) -> bool {
         self.route(table).is_none_or(|route| {
             let columns = route.columns.as_ref();
@@ -484,6 +500,9 @@ impl ShardView {
             shards: local.shards,
             has_remote_replicas,
             has_transitions: tablets.has_transitions(),
+            is_frozen: (self.schema.table_by_id(table))
+                .is_some_and(|table| self.state.is_frozen(table))
+                && !injected_bug!(local.bugs, WriteToFrozenTable),
             factors: self.factors(table).unwrap_or_default(),
             host: local.host_id,
             truncation: self.state.truncation(table),

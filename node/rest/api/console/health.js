@@ -77,6 +77,7 @@ const DATA_PROBLEMS = {
   restore_stopped: { tone: "bad", label: "Restore stopped" },
   restore_running: { tone: "busy", label: "Restoring" },
   view_rebuild: { tone: "busy", label: "Rebuilding views" },
+  conversion_waiting: { tone: "warn", label: "Conversion waits" },
   view_build_stopped: { tone: "bad", label: "View build stopped" },
   unique_index_violated: { tone: "bad", label: "Unique index violated" },
 };

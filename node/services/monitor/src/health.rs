@@ -3,6 +3,7 @@
 mod alarms;
 mod availability;
 mod cluster;
+mod conversions;
 mod freezes;
 mod outages;
 mod rebuilds;
@@ -94,6 +95,7 @@ impl HealthMonitor {
             assessment: Arc::clone(&assessment),
             restores: restores.unfinished(&node.backups.restores, now),
             rebuilds: rebuilds::rebuild_problems(&state),
+            conversions: conversions::conversion_problems(&state).collect(),
             frozen: self.freezes.lock().observe(&state, now),
             now,
             wall_millis,

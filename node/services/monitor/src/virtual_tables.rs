@@ -20,6 +20,7 @@ mod clients;
 mod cluster_status;
 mod compactions;
 mod config;
+mod conversions;
 mod disk_usage;
 mod index_info;
 mod large_data;
@@ -91,6 +92,7 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
         &system::view_build_status_v2::TABLE,
         view_builds::add_status,
     ),
+    (&system::table_conversions::TABLE, conversions::add_rows),
     (
         &system::views_builds_in_progress::TABLE,
         view_builds::add_in_progress,

@@ -47,4 +47,16 @@ node_env::declare_bugs! {
     RestoreSkipsDamagedReplica,
     /// A replica adds to its own counter totals after they were restored from other replicas.
     ContinueRestoredTotals,
+    /// A conversion ends without a last repair of what was written before the table was frozen.
+    ConvertWithoutLastRepair,
+    /// A conversion ends although Paxos values are undecided.
+    ConvertWithUndecidedValues,
+    /// A conversion ends although a hint is the only copy of a write at ANY.
+    ConvertWithOnlyCopies,
+    /// A conversion ends although logged batches have not been replayed.
+    ConvertWithLoggedBatches,
+    /// A conversion ends although view updates are pending.
+    ConvertWithViewUpdates,
+    /// The groups of a converted table begin at the time of the clocks, whatever the write times of its rows are.
+    ConvertAtClockTime,
 }

@@ -133,6 +133,7 @@ mod tests {
             is_automatic,
             restores: false,
             serves_restore: false,
+            is_urgent: false,
         };
         let [coordinator, table] = [coordinator, table].map(Uuid::from_u128);
         Claim::new(HostId(coordinator), TableId(table), &open)

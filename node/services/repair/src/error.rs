@@ -30,6 +30,11 @@ pub(crate) enum NodeError {
     DamagedAt(i64, i64),
     #[error("is restoring the table from a backup; finish or abandon that first")]
     Restoring,
+    /// Only the coordinator of a conversion is told these two.
+    #[error("has a write time {0} s in the future")]
+    FutureWrite(u64),
+    #[error("{0}")]
+    NotReady(String),
     #[error("has failed: {0}")]
     Failed(String),
 }

@@ -105,9 +105,16 @@ mod tests {
 
     #[test]
     fn requests_survive_encoding_and_damaged_ones_cause_no_panic() {
+        use crate::message::{ConvertStep, Hold};
+
         let mut rng = SeededRng::new(1);
         for step in [
             Step::Flush,
+            Step::Convert(ConvertStep::Seal(Hold {
+                attempt: -7,
+                version: 3,
+                of_views: true,
+            })),
             Step::ScanPaxos((i64::MIN, 7), Cursor::before(3)),
             Step::Apply(vec![vec![7; 5_000].into()]),
             Step::Close(vec![(1, 2)]),

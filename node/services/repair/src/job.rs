@@ -16,7 +16,9 @@ use crate::context::RepairContext;
 use crate::error::{NodeError, RepairError};
 use crate::local_session::{hosts_of, stored_ranges};
 use crate::message::Tokens;
-use crate::tasks::{Assignment, RepairScope, RepairTask, SessionOutcome, TabletChoice};
+use crate::tasks::{
+    Assignment, Purpose, RepairScope, RepairTask, SessionOutcome, TabletChoice, is_automatic,
+};
 
 /// The times of so many tablets fit into any group 0 command.
 const SESSION_TABLETS_MAX: usize = 64;
@@ -30,6 +32,7 @@ const AUTOMATIC_SESSIONS_MAX: u32 = 4;
 const MOVE_TIMEOUT: Duration = Duration::from_secs(30);
 const BUSY_TIMEOUT: Duration = Duration::from_secs(3_600);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+const URGENT_RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The replica that repairs a tablet. Tablets with the same replicas have the same one, so that they share sessions.
 pub(crate) fn primary_replica(table: TableId, tablet: &Tablet) -> Option<HostId> {
@@ -110,12 +113,12 @@ impl Spread {
         let counts = replicas.filter_map(|host| Some(state.topology.nodes.get(host)?.shards));
         let shards = counts.fold(length_u32(node.shards.len()), u32::min).max(1);
         let mut sessions = shards * SESSIONS_PER_SHARD;
-        if !task.is_requested() {
+        if is_automatic(task) {
             sessions = sessions.min(AUTOMATIC_SESSIONS_MAX);
         }
         // Each session gets at least a chunk a second, or its pauses would be cut short.
         let limit = (node.options)().bytes_per_second;
-        if limit > 0 {
+        if limit > 0 && task.job.purpose != Purpose::UrgentConversion {
             let chunks = u32::try_from(limit / node.chunk_bytes().max(1)).unwrap_or(u32::MAX);
             sessions = sessions.min(chunks.max(1));
         }
@@ -256,11 +259,17 @@ pub(crate) async fn repair_table(
             } else {
                 moves
             };
-            if deadline.has_passed() || !task.is_requested() || task.has_ended() {
+            if deadline.has_passed() || is_automatic(task) || task.has_ended() {
                 return Err(lasting.unwrap_or(error));
             }
             task.set_waiting(Some(error.to_string()));
-            tokio::time::sleep(RETRY_INTERVAL).await;
+            let is_urgent = task.job.purpose == Purpose::UrgentConversion;
+            tokio::time::sleep(if is_urgent {
+                URGENT_RETRY_INTERVAL
+            } else {
+                RETRY_INTERVAL
+            })
+            .await;
             task.set_waiting(None);
         }
     }

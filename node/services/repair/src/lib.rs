@@ -1,4 +1,5 @@
 //! Anti-entropy repair: makes the replicas of a tablet equal, and records when, so that tombstones can be purged.
+//! It also converts tables to strongly consistent ones, which is mostly repair.
 //!
 //! ```text
 //! shard 0    service: requests, damage, what is due ─► job: tablets by replica set
@@ -19,6 +20,7 @@ mod claims;
 mod client;
 mod compare;
 mod context;
+mod conversion;
 mod damage;
 mod error;
 mod exchange;
@@ -46,6 +48,7 @@ mod session;
 mod status;
 pub mod system_losses;
 mod tasks;
+mod undecided;
 mod walk;
 mod worker;
 

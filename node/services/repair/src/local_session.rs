@@ -12,11 +12,9 @@ use futures_util::future::{join_all, try_join_all};
 use node_cluster::{ClusterState, SpaceAssignment, Tablet};
 use node_env::spawn::OffloadError;
 use node_env::{Deadline, Stopwatch, Throttle, injected_bug};
-use node_paxos::{ProposerId, state_row};
-use node_replica::{Fence, WriteBatch, WriteError};
+use node_replica::{Fence, Origin, WriteBatch, WriteError};
 use node_storage::{
-    ExportCursor, RepairChunk, RepairRead, RepairSnapshot, SmallRows, SpaceRange, StorageError,
-    TombstoneHold,
+    ExportCursor, RepairChunk, RepairRead, RepairSnapshot, SpaceRange, StorageError, TombstoneHold,
 };
 use serde_bytes::ByteBuf;
 
@@ -27,6 +25,7 @@ use crate::message::{
     Cursor, Fold, Fragments, Mark, Open, PaxosPage, Read, Selection, Summary, Tokens,
     decode_hashes, encode_mutation,
 };
+use crate::undecided::{Undecided, undecided_page};
 
 /// Mutations of about so many bytes are applied in one poll, and so many such frames share a sync.
 const FRAME_BYTES: usize = 4 << 10;
@@ -325,60 +324,12 @@ impl LocalSession {
         }
         let (snapshot, table) = (self.snapshot(), self.table);
         let storage = self.node.storage.clone();
-        let scan = move || {
-            let export = |from: &ExportCursor, bytes| {
-                storage.export_from(
-                    &snapshot.rows(),
-                    table,
-                    range.companion(),
-                    from,
-                    bytes,
-                    SmallRows::Decoded,
-                )
-            };
-            let mut page = export(&from, length_usize(CHUNK_BYTES_MAX / 8))?;
-            // The row of a large value comes in pieces, which mean something only together.
-            while let Some(inside) = page.next.take_if(|next| !next.cell.is_empty()) {
-                let rest = export(&inside, 1)?;
-                page.mutations.extend(rest.mutations);
-                page.next = rest.next;
-            }
-            let mut found = Vec::new();
-            for pieces in page.mutations.chunk_by(|a, b| a.key == b.key) {
-                let rows = pieces
-                    .iter()
-                    .flat_map(|piece| &piece.update.rows)
-                    .map(|(_, row)| row.clone());
-                let Some((row, first)) = rows.reduce(|a, b| a.merged(&b)).zip(pieces.first())
-                else {
-                    continue;
-                };
-                let settled = state
-                    .tablets
-                    .get(table)
-                    .and_then(|map| map.repair_times(first.token).paxos_settled_before);
-                let acceptor = state_row::parse(row.as_ref(), ProposerId(0))?;
-                let proposal = acceptor
-                    .in_progress()
-                    .filter(|proposal| Some(proposal.ballot.0) >= settled);
-                found.extend(proposal.and_then(|proposal| {
-                    Some((
-                        first.key.clone(),
-                        proposal.ballot,
-                        proposal.value.as_ref()?.origin,
-                    ))
-                }));
-            }
-            Ok::<_, NodeError>((found, page.next.or(behind).map(Cursor::from)))
-        };
+        let scan = move || undecided_page(&storage, &snapshot, (&state, table), range, &from);
         let (found, next) = self.offload("scan Paxos state", scan).await??;
-        let undecided = found
-            .iter()
-            .map(|(.., origin)| origin.0.0)
-            .chain(pending)
-            .min();
+        let next = next.or(behind).map(Cursor::from);
+        let undecided = found.iter().map(|one| one.origin.0.0).chain(pending).min();
         // Nobody else may know of a value that was streamed here.
-        for (key, ballot, _) in found {
+        for Undecided { key, ballot, .. } in found {
             self.node
                 .coordinator
                 .local_shards()
@@ -437,7 +388,7 @@ impl LocalSession {
             Duration::ZERO
         };
         let pause = self.throttle.charge_weighted(work, weighted);
-        if self.is_remote {
+        if self.is_remote && !self.open.is_urgent {
             let pause = pause.min(READ_DELAY_MAX);
             self.next_read.set(Some(Deadline::after(pause)));
         }
@@ -664,7 +615,7 @@ impl LocalSession {
                 truncation: Some(WriteTime(self.open.truncation)),
             };
             match shards
-                .write_in_frames(mutations, fence.into(), Deadline::never())
+                .write_in_frames(mutations, Origin::repair(fence), Deadline::never())
                 .await
             {
                 Err(error) if error.is_full_disk() => return Err(error.into()),

@@ -57,6 +57,42 @@ pub(crate) enum Step {
     RelayRead(Vec<u128>, Read),
     /// Has these replicas write. Returns the result of each.
     RelayWrites(Vec<u128>, Vec<RelayedWrite>),
+
+    /// Needs no session, but the cluster feature `table_conversion`.
+    Convert(ConvertStep),
+}
+
+/// What the coordinator of a conversion asks of every node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ConvertStep {
+    /// Begins a round of repairs, unless one runs or the last has this ID. Returns a [`RoundReport`] when it ends, or after
+    /// some seconds.
+    Round { id: u64, is_urgent: bool },
+    /// Finishes all writes that have begun.
+    Drain(Hold),
+    /// Confirms that its replicas take no writes, and that none is left to be delivered. Returns a time that is not below any
+    /// of their write times.
+    Seal(Hold),
+    /// Repairs its share of the tablets.
+    Repair(Hold),
+    /// Delivers its view updates.
+    DrainViews(Hold),
+}
+
+/// A stage of an attempt to end a conversion.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Hold {
+    pub(crate) attempt: i64,
+    /// The version of the topology in which the stage began.
+    pub(crate) version: i64,
+    /// Whether the views are frozen, and the step is about them.
+    pub(crate) of_views: bool,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct RoundReport {
+    pub(crate) is_done: bool,
+    pub(crate) tablets_done: u32,
 }
 
 /// What the replicas of a range compare of their repair marks. Their sequence numbers differ.
@@ -102,6 +138,9 @@ pub(crate) struct Open {
     /// are written. Release 0.5 ignores this, and fails such a session.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) serves_restore: bool,
+    /// Whether clients wait for it or are about to, so that it does not pause.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_urgent: bool,
 }
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 
 use crate::claims::{Claim, RunningStep};
 use crate::context::RepairContext;
+use crate::conversion::Conversions;
 use crate::error::NodeError;
 use crate::local_session::LocalSession;
 use crate::message::{Mark, OnlyCopies, Open, Opened, Request, Step, Tokens, encode_hashes};
@@ -35,9 +36,10 @@ pub(crate) struct Participant {
     /// By their IDs. One whose claim is gone is closed, and only waits to be dropped.
     sessions: RefCell<BTreeMap<u64, Rc<LocalSession>>>,
     has_sessions: Notify,
+    pub(crate) conversions: Conversions,
 }
 
-fn respond(value: impl Serialize) -> Vec<u8> {
+pub(crate) fn respond(value: impl Serialize) -> Vec<u8> {
     body::to_bytes(&Ok::<_, NodeError>(value))
 }
 
@@ -47,6 +49,7 @@ impl Participant {
             node,
             sessions: RefCell::default(),
             has_sessions: Notify::new(),
+            conversions: Conversions::default(),
         }
     }
 
@@ -68,6 +71,9 @@ impl Participant {
         Ok(match step {
             Step::FlushHints => respond(self.flush_hints(table).await?),
             Step::OnlyCopies => respond(self.own_only_copies().await?),
+            Step::Convert(step) => {
+                Box::pin(self.conversions.serve(&self.node, table, step)).await?
+            }
             Step::Open(open) => respond(self.open_session(from, id, table, open)?),
             Step::Flush => self.flush(id, false).await.map(drop).map(respond)?,
             Step::FlushChanges => respond(self.flush(id, true).await?),

@@ -19,6 +19,7 @@ use tokio::time::sleep;
 
 use crate::compare::BEFORE_WRITE;
 use crate::context::RepairContext;
+use crate::conversion;
 use crate::damage::restore_all;
 use crate::error::RepairError;
 use crate::job::repair_table;
@@ -59,7 +60,12 @@ impl RepairService {
     /// One that does nothing until it [runs](Self::run).
     #[must_use]
     pub fn new(node: RepairContext) -> Self {
-        node.env.injections.register(&[BEFORE_WRITE, BEFORE_CLOSE]);
+        node.env.injections.register(&[
+            BEFORE_WRITE,
+            BEFORE_CLOSE,
+            conversion::BEFORE_HOLD,
+            conversion::BEFORE_FINISH,
+        ]);
         Self {
             local: Rc::new(Participant::new(Rc::new(node))),
             urgent_until: Cell::new(None),
@@ -118,7 +124,8 @@ impl RepairService {
             self.coordinate(schedule),
             self.watch(),
             self.save_marks(),
-            notices::share(node)
+            notices::share(node),
+            conversion::run(&self.local)
         );
     }
 
@@ -298,7 +305,11 @@ impl RepairService {
                 continue;
             };
             let due = schedule.due(node, &state, table);
-            if due.is_empty() {
+            // A conversion repairs the table itself, unless it waits.
+            let conversion = state.conversion(id);
+            if due.is_empty()
+                || conversion.is_some_and(|one| !one.has_ended() && one.reason.is_none())
+            {
                 continue;
             }
             let task = node.repairs.begin_automatic(id);

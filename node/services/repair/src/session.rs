@@ -28,7 +28,7 @@ use crate::message::{
 use crate::only_copies::{Hold, reporters};
 use crate::participant::Participant;
 use crate::status::is_long_out;
-use crate::tasks::RepairTask;
+use crate::tasks::{Purpose, RepairTask, is_automatic};
 use crate::walk::Walk;
 
 pub(crate) const BEFORE_CLOSE: InjectionPoint = InjectionPoint::new(
@@ -101,9 +101,10 @@ impl<'s> Session<'s> {
                 truncation: state.truncation(table.id).0,
                 replicas: replicas.iter().map(|host| host.0.as_u128()).collect(),
                 ranges,
-                is_automatic: !task.is_requested(),
+                is_automatic: is_automatic(task),
                 restores: false,
                 serves_restore: false,
+                is_urgent: task.job.purpose == Purpose::UrgentConversion,
             },
             parallelism: 1,
             hosts: Vec::new(),
@@ -117,6 +118,10 @@ impl<'s> Session<'s> {
 
     /// Repairs among `hosts`, which ascend. If they are all replicas, it records the time of what it has finished.
     pub(crate) async fn run(&mut self, hosts: &[HostId]) -> Result<(), RepairError> {
+        if self.task.job.purpose != Purpose::Repair {
+            let compared = self.compare_only(hosts, true).await;
+            return compared.and(Box::pin(self.repair_log(hosts, true)).await);
+        }
         let bugs = self.node.env.bugs;
         // A replica that is left out may lack a tombstone. If a repair time let the others purge
         // it, the deleted rows would come back from that replica.
@@ -160,15 +165,23 @@ impl<'s> Session<'s> {
         let mut session = Self::new(local, self.task, (state, log), &[], self.repaired.clone());
         session.request.replicas.clone_from(&self.request.replicas);
         session.parallelism = self.parallelism;
-        let compared = match session.open(hosts).await {
-            // It has neither Paxos state nor counters, which only a complete session looks at.
-            Ok(()) => session.compare(false).await,
-            Err(error) => Err(error),
-        };
-        let closed = session.close(is_complete).await;
+        let compared = session.compare_only(hosts, is_complete).await;
         let counted = std::mem::replace(&mut self.repaired, session.repaired);
         self.take_back_progress(&counted);
-        compared.and(closed)
+        compared
+    }
+
+    /// Compares the rows, without a look at Paxos state or counters, and without recording a time.
+    async fn compare_only(
+        &mut self,
+        hosts: &[HostId],
+        is_complete: bool,
+    ) -> Result<(), RepairError> {
+        let compared = match self.open(hosts).await {
+            Ok(()) => self.compare(false).await,
+            Err(error) => Err(error),
+        };
+        compared.and(self.close(is_complete).await)
     }
 
     /// How many tablets some ranges count as, and how many of those as incremental. The tablets of
@@ -347,7 +360,11 @@ impl<'s> Session<'s> {
 
     /// Has the replicas flush and take their snapshots, and decides which ranges need no full repair.
     async fn flush(&mut self, folds_counters: bool) -> Result<(), RepairError> {
-        let full_interval_s = u64::from((self.node.options)().full_interval_s);
+        let full_interval_s = match self.task.job.purpose {
+            Purpose::Repair => u64::from((self.node.options)().full_interval_s),
+            // The last round holds writes, so it must not read all rows.
+            Purpose::Conversion | Purpose::UrgentConversion => u64::MAX,
+        };
         let may_be_incremental = self.task.job.scope.is_incremental
             && !self.request.restores
             && full_interval_s > 0
@@ -562,7 +579,7 @@ impl<'s> Session<'s> {
             return Err(RepairError::Aborted);
         }
         let pause = for_budget.max(for_traffic);
-        if !pause.is_zero() {
+        if !pause.is_zero() && !self.request.is_urgent {
             sleep(pause.min(PAUSE_MAX)).await;
         }
         Ok(())

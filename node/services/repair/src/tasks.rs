@@ -108,7 +108,23 @@ pub struct RepairProgress {
 pub struct RepairJob {
     /// What it covers.
     pub scope: RepairScope,
+    pub(crate) purpose: Purpose,
     progress: Mutex<RepairProgress>,
+}
+
+/// Why replicas are compared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Repair,
+    /// Its sessions leave marks, but record no time. So they need not look at hints and Paxos state.
+    Conversion,
+    /// The same without pauses.
+    UrgentConversion,
+}
+
+/// Whether a task is a periodic repair, which is slow on purpose and gives way to all others.
+pub(crate) fn is_automatic(task: &RepairTask) -> bool {
+    !task.is_requested() && task.job.purpose == Purpose::Repair
 }
 
 /// One repair. An automatic one bypasses the queue, and so has no number.
@@ -118,6 +134,7 @@ impl RepairJob {
     fn new(scope: RepairScope) -> Self {
         Self {
             scope,
+            purpose: Purpose::Repair,
             progress: Mutex::default(),
         }
     }
@@ -150,8 +167,12 @@ pub(crate) struct Assignment {
 /// The ranges that a session has repaired, and how it has ended.
 pub(crate) type SessionOutcome = (Vec<Tokens>, Result<(), RepairError>);
 
-/// An assignment, and where its outcome goes.
-pub(crate) type Order = (Assignment, oneshot::Sender<SessionOutcome>);
+/// Work for a shard, and where its outcome goes.
+pub(crate) enum Order {
+    Session(Assignment, oneshot::Sender<SessionOutcome>),
+    /// Waits for the view updates that are pending there, until the receiver is dropped.
+    DrainViews(oneshot::Sender<()>),
+}
 
 /// Why some lost rows were not restored.
 #[derive(Debug)]
@@ -235,6 +256,24 @@ impl Repairs {
         self.tasks.start(job, Abortable::Yes)
     }
 
+    /// Lists this node's share in a round of a conversion, which the caller forgets when it ends.
+    pub(crate) fn begin_conversion(
+        &self,
+        tables: Vec<TableId>,
+        purpose: Purpose,
+    ) -> Arc<RepairTask> {
+        let scope = RepairScope {
+            tablets: TabletChoice::Primary,
+            is_incremental: true,
+            ..RepairScope::whole(tables)
+        };
+        let job = RepairJob {
+            purpose,
+            ..RepairJob::new(scope)
+        };
+        self.tasks.start(job, Abortable::No)
+    }
+
     pub(crate) fn note_holder(&self, table: TableId, holder: Option<Holder>) {
         let mut holders = self.holders.lock();
         holders.remove(&table);
@@ -263,7 +302,7 @@ impl Repairs {
             workers.get(&shard).or(workers.get(&ShardId(0))).cloned()
         };
         let (reply, outcome) = oneshot::channel();
-        let order = (assignment, reply);
+        let order = Order::Session(assignment, reply);
         match worker {
             Some(worker) => drop(worker.send(order).await),
             None => drop(order),

@@ -3,11 +3,11 @@
 use futures_util::future::LocalBoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::participant::Participant;
 use crate::session::Session;
-use crate::tasks::Order;
+use crate::tasks::{Assignment, Order, SessionOutcome};
 
 /// Never ends, since the node keeps the sender. The job bounds how many sessions it assigns.
 pub(crate) async fn run(local: &Participant, mut orders: mpsc::Receiver<Order>) {
@@ -15,14 +15,32 @@ pub(crate) async fn run(local: &Participant, mut orders: mpsc::Receiver<Order>) 
     loop {
         tokio::select! {
             biased;
-            Some(order) = orders.recv() => running.push(coordinate(local, order).boxed_local()),
+            Some(order) = orders.recv() => running.push(serve(local, order).boxed_local()),
             Some(()) = running.next() => {}
             else => return,
         }
     }
 }
 
-async fn coordinate(local: &Participant, (assignment, reply): Order) {
+async fn serve(local: &Participant, order: Order) {
+    match order {
+        Order::Session(assignment, reply) => coordinate(local, assignment, reply).await,
+        Order::DrainViews(mut reply) => {
+            tokio::select! {
+                biased;
+                () = local.node.coordinator.view_backlog().drain() => {}
+                () = reply.closed() => return,
+            }
+            let _maybe_gone = reply.send(());
+        }
+    }
+}
+
+async fn coordinate(
+    local: &Participant,
+    assignment: Assignment,
+    reply: oneshot::Sender<SessionOutcome>,
+) {
     let mut session = Session::new(
         local,
         &assignment.task,

@@ -44,9 +44,10 @@ pub struct Indexes {
 /// The indexes at one moment, behind a reference count that one thread has to itself.
 pub type ThreadIndexes = Arc<Arc<Indexes>>;
 
-/// The attached indexes of a table.
+/// The attached indexes of a table. One that is being converted also builds those that will replace its global indexes.
 pub fn attached(table: &Table) -> impl Iterator<Item = &Index> {
-    table.indexes().iter().filter(|index| index.is_attached())
+    let indexes = table.indexes().iter();
+    indexes.filter(|index| index.is_attached() || table.is_converting())
 }
 
 impl Indexes {

@@ -83,6 +83,26 @@ async fn page(member: &Member, after: &str) -> Result<Page, ClientError> {
     Ok(Page::parse(response.cells()))
 }
 
+#[test]
+fn a_feed_goes_on_through_the_conversion_of_its_table() {
+    crate::machine::run(1, async {
+        let cluster = DEFAULT.start().await;
+        let member = cluster.node(1);
+        let mut reader = Reader::from_now(member).await;
+        write(member, 0).await;
+        assert_eq!(reader.keys(member).await, [0]);
+        // These are behind the reader's position when the table is converted, and one has a copy under another time.
+        write(member, 1).await;
+        member
+            .run(Quorum, &(insert(2) + " USING TIMESTAMP 5"))
+            .await;
+        member.run(One, super::conversion::CONVERT).await;
+        write(member, 3).await;
+        assert_eq!(reader.keys(cluster.node(2)).await, [1, 2, 3]);
+        assert_eq!(member.run(One, LOGGED_KEYS).await, [0, 1, 2, 3]);
+    });
+}
+
 /// A consumer of the feed, which by default begins at the oldest change.
 #[derive(Clone, Default)]
 struct Reader(Position);

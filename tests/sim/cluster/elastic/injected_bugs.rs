@@ -38,7 +38,12 @@ pub(super) fn assert_needed(bug: InjectedBug, ends_well: impl AsyncFn(InjectedBu
     );
 }
 
-async fn unbalanced(bugs: InjectedBugs, nodes: u8, factor: usize, table: &str) -> Cluster {
+pub(super) async fn unbalanced(
+    bugs: InjectedBugs,
+    nodes: u8,
+    factor: usize,
+    table: &str,
+) -> Cluster {
     let cluster = Cluster::with_bugs(bugs, nodes, factor, table).await;
     cluster.stop_balancer().await;
     cluster

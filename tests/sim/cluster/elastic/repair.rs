@@ -94,7 +94,7 @@ impl Member {
     }
 
     /// Runs statements that no other replica hears of.
-    async fn run_alone(&self, statements: &[&str]) {
+    pub(super) async fn run_alone(&self, statements: &[&str]) {
         self.inject("rpc_send_write", Action::Fail);
         for statement in statements {
             self.run(One, statement).await;

@@ -102,7 +102,11 @@ fn truncations_of_batch(spaces: &Spaces) -> Vec<i64> {
 fn follow_table(spaces: &mut Spaces, truncation: i64, is_strongly_consistent: bool) {
     let table = UserTable {
         truncation,
-        is_strongly_consistent,
+        strong_since: if is_strongly_consistent {
+            i64::MIN
+        } else {
+            i64::MAX
+        },
     };
     spaces.follow_tables([(TABLE, Some(table))].into(), 0, 0);
 }

@@ -28,6 +28,7 @@ use super::backups::backup_rows;
 use super::batch::propose_batch;
 use super::budget::{Budget, left_for_tablets};
 use super::capture::captured_table;
+use super::conversion::{ConversionStep, conversion_rows};
 use super::draft::{Draft, Proposal};
 use super::migration::{self, check_not_copying};
 use super::restores::Marking;
@@ -171,6 +172,9 @@ pub(super) fn propose(
         ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
         ChangeKind::ViewBuild(view, built) => view_build_draft(*view, built, state, state_id),
         ChangeKind::KeepIndex(index) => only(keep_index(*index, state, at)?),
+        ChangeKind::Conversion(table, step) => {
+            conversion_draft((*table, step), state, state_id, rng)?
+        }
         ChangeKind::Repair(record) => only(repair_rows(state, record, at)),
         ChangeKind::Incomplete(change) => incomplete_draft(change, state, frame_max, at),
         ChangeKind::Healing(change) => only(healing_rows(state, change, at)),
@@ -225,6 +229,40 @@ pub(super) fn propose(
     } else {
         Ok(Proposal::Change(draft))
     }
+}
+
+fn conversion_draft(
+    step: (TableId, &ConversionStep),
+    state: &ClusterState,
+    state_id: Uuid,
+    rng: &mut SeededRng,
+) -> Result<Draft, Group0Error> {
+    let mut ids = Ids {
+        state,
+        requested_at: write_time(state_id),
+        state_id,
+        rng,
+        supports_table_options: false,
+        marking: Marking::none(state),
+    };
+    let (rows, delta) = conversion_rows(step, state, state_id, &mut ids)?;
+    let mut draft = Draft::default();
+    if let Some(delta) = delta {
+        let limits = PlacementLimits {
+            downtimes: &BTreeMap::new(),
+            bytes_max: 0,
+        };
+        match schema_change(delta, None, state, state_id, &[], &limits)? {
+            Proposal::Change(own) => draft = own,
+            other => {
+                unreachable!("the end of a conversion, which creates no table, gives {other:?}")
+            }
+        }
+        // A conversion must be able to end, and the groups are a bounded part of their tablets.
+        draft.budget = Budget::Unbounded;
+    }
+    draft.rows.add(rows);
+    Ok(draft)
 }
 
 fn incomplete_draft(
@@ -833,6 +871,15 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
                 || keyspaces().any(|keyspace| {
                     keyspace.leader_data_center.is_some() && !keyspace.is_strongly_consistent
                 }),
+        ),
+        (
+            ClusterFeature::TableConversion,
+            delta.tables.iter().any(|diff| {
+                let modes = diff.before().zip(diff.after()).map(|(before, after)| {
+                    before.options.transactional_mode != after.options.transactional_mode
+                });
+                modes == Some(true) || diff.after().is_some_and(|table| table.is_converting())
+            }),
         ),
         (
             ClusterFeature::Counters,

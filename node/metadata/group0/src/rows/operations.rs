@@ -23,7 +23,7 @@ pub(super) fn clustering(host: HostId) -> topology::Clustering {
     topology::Clustering { host_id: host.0 }
 }
 
-pub(super) fn next_version(old: &Topology, at: WriteTime) -> Change<Group0> {
+pub(crate) fn next_version(old: &Topology, at: WriteTime) -> Change<Group0> {
     topology::set_version(&topology_key(), old.version + 1, at)
 }
 

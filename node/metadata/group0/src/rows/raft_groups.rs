@@ -116,8 +116,8 @@ pub(super) fn thawing_rows(table: TableId, last: Token, at: WriteTime) -> Change
     tablets::clear_migration_task_info(&key, &row, at)
 }
 
-/// Founds a group for the last tablet of a merge, which then begins at `first`.
-pub(super) fn merged_rows(
+/// Founds a group on the rows of a tablet that then begins at `first`: the last one of a merge, or one of a converted table.
+pub(crate) fn merged_rows(
     table: TableId,
     (first, tablet): (Token, &Tablet),
     merged: Merged,

@@ -67,7 +67,7 @@ pub(super) fn rows_of_tablets<'t>(
 }
 
 /// Adds the rows of all tablets at once: adding thousands one by one would take quadratic time.
-pub(super) fn rows_for_each<'t>(
+pub(crate) fn rows_for_each<'t>(
     tablets: impl IntoIterator<Item = &'t Tablet>,
     rows_of: &dyn Fn(&Tablet) -> Change<Group0>,
 ) -> Change<Group0> {

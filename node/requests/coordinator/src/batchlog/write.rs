@@ -40,6 +40,9 @@ impl BatchlogManager {
         let planned = self.local.state().time();
         let pins = self.local.replica().pin_tombstones(&mutations);
         // Whatever can be rejected is rejected before there is an entry, which would be replayed later.
+        if self.local.state().is_any_frozen(&mutations) {
+            return Err(WriteError::Overloaded(WriteCause::Converted));
+        }
         let targets = self.writer.targets(&self.local.state(), mutations, level)?;
         let parts = match targets {
             WriteTargets::Shards(parts, _) => parts,

@@ -106,8 +106,11 @@ impl HintManager {
         };
         // The limit of memory rejects new writes. Those in flight have had theirs all along.
         // A Paxos proposer may commit a value that is newer than its schema, and must not store that.
+        // A converted table takes no hints, so none must acknowledge a write at ANY while it is frozen.
+        let newest = self.local.state();
         if retention == Retention::Window && !self.should_hint(state, target)
-            || !self.local.state().knows_columns(&mutations)
+            || !newest.knows_columns(&mutations)
+            || newest.is_any_frozen(&mutations)
         {
             self.counters.hints_dropped.add(mutations.len() as u64);
             mutations.iter().for_each(|mutation| note(mutation, now));

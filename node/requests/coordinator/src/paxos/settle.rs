@@ -192,7 +192,21 @@ impl Paxos {
         ranges
     }
 
-    /// Finishes the value that this replica has accepted, at the level of its proposer.
+    /// Finishes the value that this node's replica has accepted, at the level of its proposer.
+    ///
+    /// # Errors
+    /// It may be left.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub fn settle_key(
+        self: &Rc<Self>,
+        table: TableId,
+        key: PartitionKey,
+    ) -> LocalBoxFuture<'_, Result<(), CasError>> {
+        Box::pin(self.settle_partition(table, key))
+    }
+
     async fn settle_partition(
         self: &Rc<Self>,
         table: TableId,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use cql_mutation::{Mutation, is_one_partition};
+use cql_mutation::{ConditionalUpdate, Mutation, is_one_partition};
 use cql_schema::Table;
 use cql_types::{Consistency, ShardId, TableId, Token};
 use node_cluster::ClusterFeature;
@@ -199,6 +199,13 @@ fn fits_transaction(state: &ShardView, partitions: usize) -> bool {
     state.feature_enabled(ClusterFeature::Transactions) && partitions <= TRANSACTION_PARTITIONS_MAX
 }
 
+/// A Raft leader adds its write time to those of a mutation, so it must not get one that has real times.
+fn was_bound_before_conversion(state: &ShardView, mutation: &Mutation) -> bool {
+    let route = state.route(mutation.table);
+    route.is_some_and(|route| route.is_frozen())
+        && mutation.update.max_timestamp() > Some(ConditionalUpdate::UNASSIGNED)
+}
+
 #[inline(never)]
 fn plan_strong_write(
     state: &ShardView,
@@ -207,6 +214,12 @@ fn plan_strong_write(
     kind: WriteKind,
 ) -> Result<WritePath, WriteError> {
     reject_serial(level)?;
+    if mutations
+        .iter()
+        .any(|one| was_bound_before_conversion(state, one))
+    {
+        return Err(WriteError::Overloaded(WriteCause::Converted));
+    }
     if matches!(kind, WriteKind::Unlogged | WriteKind::Counter) || is_one_partition(mutations) {
         return Ok(WritePath::StronglyConsistent);
     }

@@ -237,6 +237,7 @@ impl InFlightWrites {
             level,
             assigned: attempt.assigned,
             fencing_token: FencingToken::Fenced(attempt.fence),
+            is_repair: false,
         };
         let request = WriteRequest::at(level, attempt.fence, mutations);
         let mut open = self.handlers.open.borrow_mut();

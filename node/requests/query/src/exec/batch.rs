@@ -35,7 +35,7 @@ use crate::response::Response;
 use crate::session::Session;
 use crate::statement::{Statement, StatementKind, WriteStatement};
 use crate::statement_cache::{RecentStatements, StatementCache};
-use crate::stats::RequestClass;
+use crate::stats::{RequestClass, Use};
 use crate::values::MarkerValues;
 
 /// Statements that are bound in one time slice; some tenths of a millisecond.
@@ -290,6 +290,11 @@ impl BatchBinder {
             Some((_, literals)) => MarkerValues::Literals(literals),
             None => MarkerValues::new(&one.values, &statement.markers).map_err(failed)?,
         };
+        if plan.has_timestamp() {
+            self.writing
+                .recorder
+                .note_use(plan.table().id, Use::Timestamp);
+        }
         if plan.table().is_strongly_consistent && self.client_time.take().is_some() {
             self.writing.reply.warnings.push(IGNORED_NOW.to_owned());
         }

@@ -21,6 +21,7 @@ use super::write::WriteExecution;
 use super::write_reply::WriteReply;
 use crate::counters::RequestCounters;
 use crate::failure;
+use crate::held;
 use crate::response::{RequestKind, Response, SyncWait};
 use crate::routing::Routing;
 use crate::statement::result_metadata;
@@ -154,11 +155,14 @@ pub(super) fn run(
         Ok(CasOutcome::Local(result, position)) => {
             Ok(Outcome::Ready(reply.write(Ok(result), position, out)))
         }
-        Ok(CasOutcome::Pending(pending)) => Ok(Outcome::Later(Box::pin(async move {
-            let (result, mut bytes) = (pending.await, BytesMut::new());
-            let sync = reply.write(result, LogPosition::NONE, &mut bytes);
-            Response::new(bytes, sync)
-        }))),
+        Ok(CasOutcome::Pending(pending)) => {
+            let deciding = Outcome::Later(Box::pin(async move {
+                let (result, mut bytes) = (pending.await, BytesMut::new());
+                let sync = reply.write(result, LogPosition::NONE, &mut bytes);
+                Response::new(bytes, sync)
+            }));
+            Ok(held::awaited(&coordinator, &state, deciding))
+        }
         Err(error) => Err(reply.error(&error)),
     }
 }

@@ -1,5 +1,6 @@
 //! Schema changes, role changes and TRUNCATE: committed through group 0, then awaited on the other nodes.
 
+pub(super) mod conversion;
 pub(super) mod new_build;
 
 use std::collections::BTreeMap;
@@ -111,6 +112,7 @@ impl DdlExecutor {
         }
         let is_about_access = matches!(statement, Group0Statement::Access(_));
         let build = NewBuild::of(&statement, login.as_ref());
+        let converted = conversion::converted_table(&statement, &coordinator.state());
         // A step of a recovery, which changes only this node.
         let is_local = matches!(&statement, Group0Statement::Truncate(table, _) if &*table.keyspace == "system");
         let log = DdlLog::begin(&statement, login.as_ref(), description);
@@ -153,6 +155,15 @@ impl DdlExecutor {
                 Some(done) => Box::pin(build.wait(coordinator, &self.group0, done, text)).await?,
                 None => Box::pin(build.wait_for_existing(coordinator, &self.group0, text)).await?,
             });
+        }
+        if let Some(table) = converted {
+            let warnings = &mut outcome.warnings;
+            warnings.extend(conversion::usage_warnings(
+                table,
+                &self.clients,
+                coordinator,
+            ));
+            warnings.extend(Box::pin(conversion::wait(table, coordinator)).await?);
         }
         Ok(outcome)
     }

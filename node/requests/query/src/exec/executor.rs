@@ -46,7 +46,7 @@ use crate::statement::{
     check_keyspace,
 };
 use crate::statement_id::StatementId;
-use crate::stats::{Recorder, RequestClass};
+use crate::stats::{Recorder, RequestClass, Use};
 use crate::values::MarkerValues;
 
 /// Runs the requests of all connections of one shard. A clone does the same.
@@ -522,6 +522,9 @@ impl Executor {
     ) -> Result<Outcome, ErrorBody> {
         if statement.is_conditional() {
             return self.write_conditional(state, execution, statement, out);
+        }
+        for table in statement.tables_with_timestamps() {
+            self.recorder.note_use(table, Use::Timestamp);
         }
         let uses_fast_paths = self.coordinator.fast_paths().is_enabled();
         let (reply, writes) = execution.writes(statement, uses_fast_paths)?;

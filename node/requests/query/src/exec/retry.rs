@@ -6,11 +6,13 @@ use cql_protocol::{ErrorBody, Frame, Request};
 use super::executor::Executor;
 use super::outcome::Outcome;
 use super::schema_sync::may_be_behind;
+use crate::held;
 use crate::responder::Responder;
 use crate::session::Session;
 
 impl Executor {
-    /// A request has just been rejected: runs it once more if this node turns out to be behind.
+    /// A request has just been rejected: runs it once more if this node turns out to be behind, or after a conversion has
+    /// held it.
     #[cold]
     pub(crate) fn retry_if_behind(
         &self,
@@ -20,7 +22,7 @@ impl Executor {
         error: ErrorBody,
     ) -> Result<Outcome, ErrorBody> {
         let state = self.coordinator.state_seen();
-        if !may_be_behind(&state, &error) {
+        if !may_be_behind(&state, &error) && !held::is_held(&error) {
             return Err(error);
         }
         let (executor, frame, version) = (self.clone(), frame.clone(), state.schema.version());

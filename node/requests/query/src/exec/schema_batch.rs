@@ -21,6 +21,7 @@ use futures_util::future::join_all;
 use node_auth::{User, check_schema_change};
 use node_group0::{Author, BatchPreview, BatchStatement, ChangeOutcome, Group0Error, SchemaBatch};
 
+use super::ddl::conversion::batch_warnings;
 use super::ddl::new_build::{NewBuild, wait_for_all};
 use super::ddl::{DdlExecutor, dropped_tables, set_default_class};
 use super::ddl_log::DdlLog;
@@ -143,6 +144,7 @@ impl SchemaBatchRequest {
             author.login.as_ref(),
             description,
         );
+        let before = ddl.coordinator.state().schema.clone();
         let change = ddl.group0.apply_schema_batch(batch, author, description);
         let committed = log
             .follow(ddl.change_schema(findings.dropped, change))
@@ -155,6 +157,8 @@ impl SchemaBatchRequest {
             }
             failure::group0(&error, text)
         })?;
+        let warnings = batch_warnings(&before, &ddl.clients, &ddl.coordinator);
+        outcome.warnings.extend(warnings);
         ddl.await_agreement(false, &mut outcome).await;
         let built = wait_for_all(&ddl.coordinator, &outcome.builds).await;
         outcome.warnings.extend(built);

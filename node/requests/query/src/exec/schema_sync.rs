@@ -24,6 +24,8 @@ use node_env::Deadline;
 use node_group0::{Group0Error, Group0Handle};
 use tokio::sync::Mutex;
 
+use crate::held;
+
 /// How long a request waits for its node to catch up.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -83,7 +85,8 @@ impl SchemaSync {
         Ok(self.coordinator.state().shared())
     }
 
-    /// After a request has failed under this version of the schema, and has done nothing: a state with a newer one.
+    /// After a request has failed under this version of the schema, and has done nothing: a state with a newer one. For a request
+    /// that a conversion has held, it is the state after that hold.
     ///
     /// # Errors
     /// What the client is told if there is none.
@@ -93,6 +96,10 @@ impl SchemaSync {
         error: ErrorBody,
     ) -> Result<Rc<ShardView>, ErrorBody> {
         let coordinator = &self.coordinator;
+        if held::is_held(&error) {
+            held::await_release(coordinator).await;
+            return Ok(coordinator.state());
+        }
         if !may_be_behind(&coordinator.state(), &error) {
             return Err(error);
         }

@@ -29,6 +29,7 @@ use crate::exec::outcome::Outcome;
 use crate::exec::read::read_level;
 use crate::exec::write_reply::WriteReply;
 use crate::failure;
+use crate::held;
 use crate::limits::QueryLimits;
 use crate::response::{RequestKind, Response, SyncWait};
 use crate::routing::Routing;
@@ -156,12 +157,14 @@ impl WriteExecution {
         if drafts.is_empty() && !is_large {
             return self.write(mutations, out);
         }
-        Ok(Outcome::Later(Box::pin(async move {
+        let (coordinator, state) = (Rc::clone(&self.coordinator), Rc::clone(&self.state));
+        let writing = Outcome::Later(Box::pin(async move {
             if is_large {
                 yield_now().await;
             }
             self.read_and_write(mutations, drafts).await
-        })))
+        }));
+        Ok(held::awaited(&coordinator, &state, writing))
     }
 
     /// Writes a batch of many statements, which was gathered by partition.
@@ -432,6 +435,10 @@ impl WriteExecution {
     fn write(mut self, mutations: Vec<Mutation>, out: &mut BytesMut) -> Result<Outcome, ErrorBody> {
         self.admit(&mutations)?;
         let writing = self.begin(mutations);
+        if self.state.tablets.has_conversions() {
+            let outcome = self.reply.reply_with(writing, out)?;
+            return Ok(held::awaited(&self.coordinator, &self.state, outcome));
+        }
         self.reply.reply_with(writing, out)
     }
 

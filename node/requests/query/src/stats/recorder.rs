@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cql_mutation::{Mutation, ReadResult, ReadStats};
 use cql_schema::Schema;
-use cql_types::{TableId, Token, Uuid, length_u32};
+use cql_types::{Seconds, TableId, Token, Uuid, length_u32};
 use node_coordinator::{ReadError, ReadPage, Recording, Step, TracedRequest};
 use node_env::polls::{self, LongPoll};
 use node_env::{LatencyHistogram, NodeClock, Sampling, Setting};
@@ -18,10 +18,14 @@ use super::failures::Failure;
 use super::hot_keys::KeySampler;
 use super::passwords;
 use super::profile::{ErrorClass, Profile, RequestClass, Subject};
+use super::recent_uses::Use;
 use super::shard::{Recorded, ShardStats};
 use super::slow_queries::{self, SlowQuery};
 use super::statements::{self, Tracked};
 use crate::limits::QueryLimits;
+
+/// So many different uses of tables in one second take no lock when they come again.
+const NOTED_USES_MAX: usize = 8;
 
 /// Statements that are found without the lock.
 const RECENT: usize = 64;
@@ -85,6 +89,8 @@ pub(crate) struct Recorder {
     recent: [Cell<Known>; RECENT],
     /// The partitions of a batch, each with the index of its mutation.
     partitions: RefCell<Vec<(Token, TableId, usize)>>,
+    /// The uses that were noted last, and the second in which that began.
+    noted_uses: RefCell<(Seconds, Vec<(TableId, Use)>)>,
     stats: Arc<ShardStats>,
     sampling: Setting<Sampling>,
     limits: Setting<QueryLimits>,
@@ -102,6 +108,7 @@ impl Recorder {
             current: CurrentProfile::default(),
             recent: std::array::from_fn(|_| Cell::default()),
             partitions: RefCell::default(),
+            noted_uses: RefCell::new((Seconds::MIN, Vec::new())),
             stats,
             sampling,
             limits,
@@ -130,8 +137,30 @@ impl Recorder {
         }
     }
 
+    /// A write uses a table in a way that a strongly consistent one refuses. That takes a lock about once a second.
+    #[inline(never)]
+    pub(crate) fn note_use(&self, table: TableId, kind: Use) {
+        let (second, noted) = &mut *self.noted_uses.borrow_mut();
+        let now = self.clock.last_request_time().seconds();
+        if std::mem::replace(second, now) != now {
+            noted.clear();
+        }
+        if !noted.contains(&(table, kind)) {
+            noted.truncate(NOTED_USES_MAX - 1);
+            noted.push((table, kind));
+            let uses = &mut self.stats.recorded.lock().uses;
+            uses.note((table, kind), self.clock.monotonic());
+        }
+    }
+
     #[inline(never)]
     fn writes_several(&self, mutations: &[Mutation]) {
+        for [one, next] in mutations.array_windows() {
+            if one.table != next.table {
+                self.note_use(one.table, Use::BatchWith(next.table));
+                self.note_use(next.table, Use::BatchWith(one.table));
+            }
+        }
         let partitions = &mut *self.partitions.borrow_mut();
         let all = mutations.iter().enumerate();
         partitions.extend(all.map(|(index, one)| (one.token, one.table, index)));

@@ -13,6 +13,7 @@ use super::failures::{Failure, Failures};
 use super::hot_keys::KeySampler;
 use super::long_polls::{self, DescribedPoll};
 use super::profile::{ErrorClass, RequestClass};
+use super::recent_uses::{RecentUses, Use};
 use super::requests::{ClassStats, TableRequests};
 use super::slow_queries::SlowQuery;
 use super::statements::{StatementStats, Tracked};
@@ -39,6 +40,7 @@ pub(super) struct Recorded {
     pub(super) failures: Failures,
     pub(super) slow_queries: VecDeque<SlowQuery>,
     long_polls: VecDeque<DescribedPoll>,
+    pub(super) uses: RecentUses,
 }
 
 impl ShardStats {
@@ -70,6 +72,11 @@ impl ShardStats {
             .iter()
             .filter_map(|(table, slot)| Some((*table, recorded.tables.get(*slot)?.count)))
             .collect()
+    }
+
+    /// What writes have done with a table since a time of the monotonic clock.
+    pub(crate) fn recent_uses(&self, table: TableId, since: std::time::Duration) -> Vec<Use> {
+        self.recorded.lock().uses.since(table, since)
     }
 
     /// The executions of statements since the last call.

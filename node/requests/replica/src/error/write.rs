@@ -79,6 +79,11 @@ pub enum WriteCause {
     /// The old rows cannot be read, for this reason.
     #[error("the rows for the CDC images of the write cannot be read: {0}")]
     CdcImages(Box<str>),
+    /// Its table has been frozen or converted since it was bound.
+    #[error(
+        "the write has met the conversion of its table to a strongly consistent one, and nothing was written; retry"
+    )]
+    Converted,
     /// The level is for lightweight transactions.
     #[error("You must use conditional updates for serializable writes")]
     SerialConsistency,

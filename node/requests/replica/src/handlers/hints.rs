@@ -1,4 +1,4 @@
-//! `hints`: a replica applies writes that it has missed, except those from before a truncation.
+//! `hints`: a replica applies writes that it has missed, except those from before a truncation or a conversion.
 
 use std::rc::Rc;
 
@@ -43,7 +43,10 @@ impl ReplicaService {
             if let Some(capture) = &mut mutation.update.capture {
                 capture.token = None;
             }
-            if truncation == state.last_truncation([mutation.table])
+            // The conversion has given each replica all that any had, and no hint was the only copy of a write by then.
+            let is_converted = (state.route(mutation.table))
+                .is_some_and(|route| route.is_frozen() && route.is_strongly_consistent());
+            if truncation == state.last_truncation([mutation.table]) && !is_converted
                 || injected_bug!(self.bugs, ReplayTruncatedHints)
             {
                 wanted.push(mutation);

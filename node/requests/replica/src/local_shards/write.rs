@@ -74,7 +74,7 @@ impl LocalShards {
             let route = state.route(write.table);
             let route = route.ok_or_else(|| WriteError::no_table(write.table))?;
             let tablet = route.tablet(write.token);
-            if tablet.transition.is_some() {
+            if tablet.transition.is_some() || route.is_frozen() {
                 return Err(WriteError::Stale);
             }
             // A replica may lack the state of a Paxos commit, as long as it has the data.

@@ -309,7 +309,7 @@ impl Replica {
         let route = route.ok_or_else(|| WriteError::no_table(id))?;
         let is_shared = matches!(update.fencing_token, FencingToken::Planned(_))
             && !route.is_local(update.token);
-        if is_shared || !view.permits(update.fencing_token, [id]) {
+        if is_shared || route.is_frozen() || !view.permits(update.fencing_token, [id]) {
             return Err(WriteError::Stale);
         }
         let pending_tablets = self.pending_tablets.borrow();
@@ -404,6 +404,7 @@ impl Replica {
             assigned,
             fencing_token: *fencing_token,
             level: Some(Consistency::One),
+            is_repair: false,
         };
         Ok(Modification {
             response,

@@ -410,7 +410,7 @@ impl<'r> ViewWriter<'r> {
         if self.is_open.is_some_and(|is_open| !is_open(&state)) {
             return Err(ApplyError::Stale);
         }
-        replica.check(&state, &mut mutations, self.origin.fencing_token)?;
+        replica.check(&state, &mut mutations, &self.origin)?;
         if derived.has_pending() && backlog.is_full() && !self.waits_for_room {
             backlog.counters.refused.add(1);
             return Err(ApplyError::ViewBacklogFull);

@@ -150,6 +150,7 @@ impl Replica {
         let MutationHeader { table, token, .. } = *header;
         let route = view.route(table)?;
         let is_ordinary = route.owner(token) == Some(self.shard)
+            && !route.is_frozen()
             && route.views().is_empty()
             && route.cdc_log().is_none()
             && !self.pending_tablets.borrow().any_pending()
@@ -219,7 +220,7 @@ impl Replica {
             capture.is_some_and(|capture| capture.token.is_some())
                 && self.chosen_log_token(&view, one).is_none()
         };
-        match self.check(&view, &mut mutations, origin.fencing_token)? {
+        match self.check(&view, &mut mutations, &origin)? {
             _ if mutations.iter().any(lacks_log_partition) => Err(ApplyError::Stale),
             _ if origin.fencing_token.is_replicated() && !view.knows_columns(&mutations) => {
                 Err(ApplyError::MustWait(mutations))
@@ -235,8 +236,9 @@ impl Replica {
         &self,
         view: &ShardView,
         mutations: &mut Vec<Mutation>,
-        fencing_token: FencingToken,
+        origin: &Origin,
     ) -> Result<Tables, ApplyError> {
+        let fencing_token = origin.fencing_token;
         // First: a write that has moved is sent again under a newer state.
         if let FencingToken::Planned(time) = fencing_token
             && time != view.time()
@@ -244,10 +246,10 @@ impl Replica {
         {
             return Err(ApplyError::NoTable(table));
         }
-        let Some(tables) = self.holds(view, mutations, fencing_token) else {
+        let Some((tables, is_frozen)) = self.holds(view, mutations, fencing_token) else {
             return Err(ApplyError::Moved(std::mem::take(mutations)));
         };
-        if !view.permits(fencing_token, tables_of(mutations)) {
+        if is_frozen && !origin.is_repair || !view.permits(fencing_token, tables_of(mutations)) {
             return Err(ApplyError::Stale);
         }
         if self.store.disk().is_full() {
@@ -380,20 +382,22 @@ impl Replica {
     }
 
     /// `None` unless this shard owns all of these partitions and serves them, and a write without a fence needs no other node.
+    /// It also tells whether one of their tables is frozen.
     pub(super) fn holds(
         &self,
         view: &ShardView,
         mutations: &[Mutation],
         fencing_token: FencingToken,
-    ) -> Option<Tables> {
+    ) -> Option<(Tables, bool)> {
         let pending_tablets = self.pending_tablets.borrow();
-        let mut tables = Tables::Plain;
+        let (mut tables, mut is_frozen) = (Tables::Plain, false);
         let holds = mutations.iter().all(|Mutation { table, token, .. }| {
             // Without a route the table is gone, which is found out next.
             let is_here = view.route(*table).is_none_or(|route| {
                 if !route.views().is_empty() {
                     tables = Tables::WithViews;
                 }
+                is_frozen |= route.is_frozen();
                 route.owner(*token) == Some(self.shard)
                     && (fencing_token.is_replicated() || route.is_local(*token))
             });
@@ -401,7 +405,7 @@ impl Replica {
                 && (!pending_tablets.any_pending()
                     || pending_tablets.holds(*table, *token, self.address(view)))
         });
-        holds.then_some(tables)
+        holds.then_some((tables, is_frozen))
     }
 
     /// Whether a write of these mutations need not wait.

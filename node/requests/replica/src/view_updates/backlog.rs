@@ -6,7 +6,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::time::Duration;
 
 use cql_mutation::Mutation;
@@ -103,6 +103,7 @@ pub struct PendingUpdate {
     pub(super) memory_bytes: usize,
     pub(super) is_deletion: bool,
     pub(super) backlog: Rc<ViewBacklog>,
+    pub(super) _epoch: Rc<()>,
 }
 
 impl PendingUpdate {
@@ -166,6 +167,9 @@ pub struct ViewBacklog {
     /// The updates that writes of these partitions wait for, and whether each is postponed.
     unacknowledged: RefCell<BTreeMap<(BasePartition, WriteTime), bool>>,
     changed: Notify,
+    /// Each update holds the one that was current when it was queued; see [`ViewBacklog::drain`].
+    pub(super) epoch: RefCell<Rc<()>>,
+    earlier_epochs: RefCell<Vec<Weak<()>>>,
     /// The node's write timeout, as the sender has last seen it.
     pub write_timeout: Cell<Duration>,
     /// How many views this shard is building.
@@ -188,6 +192,8 @@ impl ViewBacklog {
             has_queued: Notify::new(),
             unacknowledged: RefCell::default(),
             changed: Notify::new(),
+            epoch: RefCell::default(),
+            earlier_epochs: RefCell::default(),
             write_timeout: Cell::new(Duration::from_secs(2)),
             builds: Cell::new(0),
             counters: ViewCounters::default(),
@@ -270,6 +276,27 @@ impl ViewBacklog {
     #[must_use]
     pub fn has_pending(&self) -> bool {
         self.memory_bytes.get() > 0 || self.postponed_bytes() != Some(0)
+    }
+
+    /// Waits until the updates that are pending now are delivered, and none waits on disk.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn drain(&self) {
+        let epochs = {
+            let mut earlier = self.earlier_epochs.borrow_mut();
+            earlier.push(Rc::downgrade(&self.epoch.take()));
+            earlier.retain(|epoch| epoch.strong_count() > 0);
+            earlier.clone()
+        };
+        loop {
+            let changed = self.changed.notified();
+            let is_delivered = epochs.iter().all(|epoch| epoch.strong_count() == 0);
+            if is_delivered && self.postponed_bytes() == Some(0) {
+                return;
+            }
+            changed.await;
+        }
     }
 
     /// Whether no write can have an earlier one to wait for.

@@ -288,6 +288,7 @@ impl Derived {
                 memory_bytes: mutations_of(&work).map(ViewBacklog::bytes_of).sum(),
                 is_deletion: matches!(work, ViewWork::Delete(_)),
                 backlog: Rc::clone(backlog),
+                _epoch: Rc::clone(&backlog.epoch.borrow()),
             };
             backlog.push(update, work);
         }

@@ -178,6 +178,8 @@ pub struct DataHealth {
     pub(super) restores: Vec<Restore>,
     /// The views and indexes that are not rebuilt yet.
     pub(super) rebuilds: Vec<DataProblem>,
+    /// The conversions that wait.
+    pub(super) conversions: Vec<DataProblem>,
     /// The tablets whose merge does not end.
     pub(super) frozen: Option<DataProblem>,
     /// On the monotonic clock.
@@ -230,6 +232,7 @@ impl DataHealth {
             .chain(changing)
             .chain(restore_problems(&self.restores))
             .chain(self.rebuilds.iter().cloned())
+            .chain(self.conversions.iter().cloned())
             .collect()
     }
 

@@ -5,6 +5,7 @@ mod changes;
 mod chunk;
 mod scan;
 pub mod sketch;
+mod write_times;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -16,6 +17,7 @@ use node_env::{MemoryBudget, injected_bug, offload};
 
 pub use changes::RepairChanges;
 pub use chunk::RepairChunk;
+use scan::Keep;
 pub use scan::RepairRead;
 
 use crate::engine::panic_safe::catch_panic;
@@ -98,6 +100,7 @@ impl RepairSnapshot {
                 &Reader::of(self.rows()),
                 read,
                 self.spaces.rules().dropped_columns(read.range.space),
+                Keep::Fragments,
             )
         })
     }
@@ -128,7 +131,13 @@ impl RepairSnapshot {
         let rules = self.spaces.rules();
         in_turn(&self.memory, || {
             let dropped = rules.dropped_columns(read.range.space);
-            scan::read_rows(&Reader::of(self.rows()), read, dropped, rows)
+            scan::read_rows(
+                &Reader::of(self.rows()),
+                read,
+                dropped,
+                rows,
+                Keep::Fragments,
+            )
         })
     }
 

@@ -158,6 +158,9 @@ const STRONG: &str = "strong";
 /// Random features under random faults and procedures of an operator.
 const OPERATIONS: &str = "operations";
 
+/// The same, while the tables are converted to strongly consistent ones.
+const OPERATIONS_CONVERSION: &str = "operations-conversion";
+
 /// Transactions under faults, under churn too, and beside a procedure of [`OPERATIONS`].
 const TRANSACTIONS: &str = "transactions";
 const CHURN_TRANSACTIONS: &str = "churn-transactions";
@@ -210,6 +213,7 @@ fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
 fn plan_of(workload: &str, seed: u64) -> Option<Plan> {
     match workload {
         OPERATIONS => Some(Plan::of(seed)),
+        OPERATIONS_CONVERSION => Some(Plan::with_conversion(seed)),
         OPERATIONS_TRANSACTIONS => Some(Plan::with_transactions(seed)),
         _ => None,
     }
@@ -335,7 +339,7 @@ fn main() -> ExitCode {
         arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn; mostly 3 for `transactions` and the feeds]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
         arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
         arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
-        arg!(--workload <NAMES> "Comma-separated workloads; `cdc` is all `*feed`, which no other group has; `churn` is all `churn-*` but `churn-transactions`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need three; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations`, `operations-transactions`, `point-in-time`, `restorable` and `bad-blocks` take their nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &TRANSACTION_WORKLOADS, &FEED_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, RESTORABLE, BAD_BLOCKS, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &TRANSACTION_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, POINT_IN_TIME, RESTORABLE, BAD_BLOCKS, STORAGE]].concat()),
+        arg!(--workload <NAMES> "Comma-separated workloads; `cdc` is all `*feed`, which no other group has; `churn` is all `churn-*` but `churn-transactions`, which need two nodes; `healing` is all `healing-*`, which add self-healing to that and need three; `recovery` is all `recovery-*`, which need five; `strong` is all `strong-*` and `churn-strong-*`; `operations`, `operations-conversion`, `operations-transactions`, `point-in-time`, `restorable` and `bad-blocks` take their nodes and faults from the seed, and `storage` has one node; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &HEALING_WORKLOADS, &RECOVERY_WORKLOADS, &STRONG_WORKLOADS, &TRANSACTION_WORKLOADS, &FEED_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, OPERATIONS_CONVERSION, POINT_IN_TIME, RESTORABLE, BAD_BLOCKS, STORAGE, "idle"]].concat()).default_values([&WORKLOADS[..], &TRANSACTION_WORKLOADS, &[CDC, CHURN, HEALING, RECOVERY, STRONG, OPERATIONS, OPERATIONS_CONVERSION, POINT_IN_TIME, RESTORABLE, BAD_BLOCKS, STORAGE]].concat()),
         arg!(--engine <NAME> "The engine of the nodes: `sstable`, `memory`, or `mixed` for both [default: by the seed]").value_parser(value_parser!(Engines)),
         arg!(--"fast-paths" <STATE> "Whether requests take their fast paths [default: off for half of the seeds]").value_parser(fast_paths::NAMES),
         arg!(--damage [STATE] "Whether bits flip, blocks tear and reads fail; `bad-blocks` always has that, and `restorable` never [default: on for a quarter of the seeds; off with --bug]").value_parser(["on", "off"]).default_missing_value("on"),

@@ -12,6 +12,7 @@
 mod backup;
 mod clients;
 mod cluster;
+mod conversion;
 mod forced_start;
 mod model;
 mod node_loss;
@@ -60,7 +61,7 @@ pub(crate) fn run(plan: &Plan, config: &ScenarioConfig) -> Result<Counts, String
         if plan.faults.contains(&"full-disk") {
             machine.options.storage.reserve = Reserve::Fixed(256 << 10);
         }
-        if plan.has(Feature::Strong) {
+        if plan.has_raft_groups() {
             strong::set_up(&mut machine, plan.seed);
         }
         if config.has_damage {
@@ -156,11 +157,13 @@ async fn drive(cluster: &Cluster<'_>, config: &ScenarioConfig) {
         biased;
         () = rounds => {}
         () = clients.run(&rng) => {}
+        () = conversion::request_beside_rounds(cluster, rng.fork("conversion")) => {}
     }
+    conversion::finish(cluster).await;
     clients.write_all().await;
     clients.read_all().await;
     clients.check_dependents().await;
-    if plan.has(Feature::Strong) {
+    if plan.has_raft_groups() {
         strong::check(world).await;
     }
 }

@@ -241,6 +241,13 @@ fn transactions_of_every_kind_commit_and_are_restored() {
     });
 }
 
+#[test]
+fn tables_are_converted_beside_procedures() {
+    assert_covers(first_seeds(OPERATIONS_CONVERSION, 12), |counts, _| {
+        count(counts, "conversions beside procedures") > 1
+    });
+}
+
 fn feed_runs() -> impl Iterator<Item = Run> {
     (0..4).flat_map(|seed| FEED_WORKLOADS.map(|workload| (workload, seed)))
 }

@@ -15,7 +15,7 @@ use node_env::spawn::MinimumShare;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::chunk::RepairChunk;
-use super::scan::{RepairRead, cursor_at, normalize};
+use super::scan::{Keep, RepairRead, cursor_at, normalize};
 use crate::engine::panic_safe::catch_panic;
 use crate::error::StorageError;
 use crate::layout::key::{Kind, PartitionPrefix, STATIC_ROW, prefix_len};
@@ -64,10 +64,15 @@ impl RepairChanges {
     /// # Errors
     /// The engine's.
     pub fn read_chunk(&self, read: &RepairRead) -> Result<RepairChunk, StorageError> {
-        in_turn(&self.memory, || self.digest_chunk(read))
+        in_turn(&self.memory, || self.digest_chunk(read, Keep::Fragments))
     }
 
-    fn digest_chunk(&self, read: &RepairRead) -> Result<RepairChunk, StorageError> {
+    /// With [`Keep::WriteTime`], it has digests only of the entries whose write times take a read of their rows.
+    pub(super) fn digest_chunk(
+        &self,
+        read: &RepairRead,
+        keep: Keep,
+    ) -> Result<RepairChunk, StorageError> {
         let (space, rules) = (read.range.space, self.spaces.rules());
         let (range_start, end) = key_bounds(read.range);
         let start = entry_key(space, &read.from).max(range_start);
@@ -81,6 +86,10 @@ impl RepairChanges {
             }
             let (bytes, found) = match visited {
                 Visited::Skipped { bytes } => (bytes, None),
+                Visited::Changed(value) if keep == Keep::WriteTime && is_small_row(key, value) => {
+                    chunk.newest = chunk.newest.max(RowRef::trusted(value).max_timestamp());
+                    (value.len(), None)
+                }
                 // Each replica compacts at its own times, which must not look like a difference.
                 Visited::Changed(value) if is_small_row(key, value) => {
                     let (row, dropped) = (RowRef::trusted(value), rules.dropped_columns(space));

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowRef};
-use cql_types::{Space, TableId};
+use cql_types::{Space, TableId, WriteTime};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::engine::stored_rows::partitioner_of;
@@ -37,6 +37,8 @@ pub struct RepairChunk {
     fragments: Vec<Fragment>,
     /// The bytes of the entries that were read, if it keeps only digests of them.
     pub(super) digested_bytes: Option<usize>,
+    /// The latest write time of what was read only for that, and is no fragment.
+    pub(super) newest: Option<WriteTime>,
     /// Where the next chunk begins; `None` at the end of the range.
     pub next: Option<ExportCursor>,
 }
@@ -53,6 +55,7 @@ impl RepairChunk {
             bytes: Vec::new(),
             fragments: Vec::new(),
             digested_bytes: None,
+            newest: None,
             next: None,
         }
     }

@@ -45,7 +45,16 @@ pub struct RepairRead {
     pub seed: u64,
 }
 
+/// What a read keeps of the entries that it passes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Keep {
+    Fragments,
+    /// Only [`RepairChunk::newest`].
+    WriteTime,
+}
+
 struct ChunkScan<'s> {
+    keep: Keep,
     reader: &'s Reader,
     read: &'s RepairRead,
     dropped: &'s [(ColumnNumber, WriteTime)],
@@ -90,8 +99,9 @@ pub(super) fn read_chunk(
     reader: &Reader,
     read: &RepairRead,
     dropped: &[(ColumnNumber, WriteTime)],
+    keep: Keep,
 ) -> Result<RepairChunk, StorageError> {
-    let mut scan = ChunkScan::new(reader, read, dropped);
+    let mut scan = ChunkScan::new(reader, read, dropped, keep);
     scan.add_range(scan.start.clone(), key_bounds(read.range).1)?;
     Ok(scan.chunk)
 }
@@ -103,8 +113,12 @@ pub(super) fn read_rows(
     read: &RepairRead,
     dropped: &[(ColumnNumber, WriteTime)],
     rows: &BTreeSet<ExportCursor>,
+    keep: Keep,
 ) -> Result<RepairChunk, StorageError> {
-    let (mut scan, space) = (ChunkScan::new(reader, read, dropped), read.range.space);
+    let (mut scan, space) = (
+        ChunkScan::new(reader, read, dropped, keep),
+        read.range.space,
+    );
     // All before `from` has been read, and so have the tombstones of `known`.
     let (mut from, mut known) = (scan.start.clone(), None);
     for row in rows
@@ -173,8 +187,10 @@ impl<'s> ChunkScan<'s> {
         reader: &'s Reader,
         read: &'s RepairRead,
         dropped: &'s [(ColumnNumber, WriteTime)],
+        keep: Keep,
     ) -> Self {
         Self {
+            keep,
             reader,
             read,
             dropped,
@@ -308,9 +324,12 @@ impl<'s> ChunkScan<'s> {
     }
 
     fn add_tombstone(&mut self, key: &[u8], deletion: Deletion, update: &PartitionUpdate) {
-        if self.admit(key, TOMBSTONE, update.encoded_len())
-            && !self.read.policy.can_purge_deletion(&deletion)
-        {
+        if !self.admit(key, TOMBSTONE, update.encoded_len()) {
+            return;
+        }
+        if self.keep == Keep::WriteTime {
+            self.chunk.newest = self.chunk.newest.max(Some(deletion.timestamp));
+        } else if !self.read.policy.can_purge_deletion(&deletion) {
             let mut bytes = Vec::new();
             update.encode(&mut bytes);
             self.chunk.push(key, TOMBSTONE, &bytes, self.bytes_left);
@@ -375,6 +394,10 @@ impl<'s> ChunkScan<'s> {
         row: RowRef<'_>,
     ) -> Result<(), StorageError> {
         if !self.admit(key, position, row.as_bytes().len()) {
+            return Ok(());
+        }
+        if self.keep == Keep::WriteTime {
+            self.chunk.newest = self.chunk.newest.max(row.max_timestamp());
             return Ok(());
         }
         let deletion = match &mut self.deletions {

@@ -153,6 +153,12 @@ impl<'a> Clients<'a> {
         join_all((0..PARTITIONS).map(|p| self.act(node, p))).await;
     }
 
+    pub(crate) async fn burst_unless_paused(&self) {
+        if !self.is_paused.get() {
+            self.burst(None).await;
+        }
+    }
+
     fn new_rng(&self) -> SeededRng {
         SeededRng::new(self.rng.borrow_mut().next_u64())
     }
@@ -310,7 +316,17 @@ impl<'a> Clients<'a> {
             keys.iter()
                 .map(|key| self.model.borrow_mut().begin_write(*key, value)),
         );
-        let response = self.request(node, Quorum, &statement).await;
+        let mut response = self.request(node, Quorum, &statement).await;
+        // Once the table is converted, its log orders the writes.
+        if self.plan.has(Feature::Conversion)
+            && response.as_ref().is_err_and(|error| {
+                error.code() == Some(ErrorCode::Invalid) && error.to_string().contains("TIMESTAMP")
+            })
+        {
+            response = self
+                .request(node, Quorum, &statement.replace(&using, ""))
+                .await;
+        }
         let status = match &response {
             Ok(_) => Status::Acknowledged,
             Err(error)
@@ -323,7 +339,7 @@ impl<'a> Clients<'a> {
             }
             // A batch that has failed at this point has reached no leader, and its replay must overwrite nothing.
             Err(error) if error.to_string().contains("batch_logged") => Status::Unknown,
-            Err(_) if self.plan.has(Feature::Strong) => Status::InFlight,
+            Err(_) if self.plan.has_raft_groups() => Status::InFlight,
             Err(_) => Status::Unknown,
         };
         for (key, place) in keys.iter().zip(places) {

@@ -27,6 +27,8 @@ pub(crate) enum Feature {
     Skew,
     /// The workload of transactions runs too, on tables of its own.
     Transactions,
+    /// The tables become strongly consistent beside the first round.
+    Conversion,
 }
 
 /// Each with its word, and in how many of twelve seeds it is on.
@@ -213,6 +215,24 @@ impl Plan {
         plan.features
             .extend([Feature::Strong, Feature::Transactions]);
         plan
+    }
+
+    /// The rounds of a seed, on tables that begin eventually consistent and can be converted.
+    pub(crate) fn with_conversion(seed: u64) -> Self {
+        let mut plan = Self::of(seed);
+        plan.gc_mode %= 3;
+        // The deletion of the large partition would exceed a transaction.
+        plan.features
+            .retain(|feature| ![Feature::Strong, Feature::LargePartition].contains(feature));
+        plan.features.insert(Feature::Conversion);
+        plan.features
+            .extend(seed.is_multiple_of(3).then_some(Feature::View));
+        plan
+    }
+
+    /// Whether the tables have Raft groups at some time.
+    pub(crate) fn has_raft_groups(&self) -> bool {
+        self.has(Feature::Strong) || self.has(Feature::Conversion)
     }
 
     pub(crate) fn has(&self, feature: Feature) -> bool {

@@ -1,0 +1,285 @@
+//! Finds the latest write time and the undecided Paxos values of this node's replicas of a table.
+//!
+//! The first survey reads all rows. Each later one reads what was flushed since, so its cost does not depend on the table's size.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use cql_mutation::PurgePolicy;
+use cql_types::{PartitionKey, Seconds, Space, TableId, Token, WriteTime, length_usize};
+use futures_util::future::try_join_all;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use node_cluster::ClusterState;
+use node_env::Throttle;
+use node_paxos::Ballot;
+use node_storage::{ExportCursor, RepairChanges, RepairRead, RepairSnapshot, SpaceRange};
+
+use crate::context::RepairContext;
+use crate::error::NodeError;
+use crate::local_session::stored_ranges;
+use crate::undecided::{Undecided, undecided_page};
+
+/// What a survey has found.
+pub(super) struct Findings {
+    /// No write time is later.
+    pub(super) newest: WriteTime,
+    /// The partitions with an undecided value.
+    pub(super) undecided: Vec<PartitionKey>,
+    /// Those of them that had the same value in the survey before.
+    pub(super) abandoned: Vec<PartitionKey>,
+}
+
+/// What is known of a range.
+#[derive(Clone)]
+struct Known {
+    /// It holds for all that was flushed before this sequence number of the engine.
+    sequence: u64,
+    newest: WriteTime,
+    undecided: BTreeSet<(Token, Ballot)>,
+}
+
+/// No space is used again, so what is known of a range cannot outlive its rows.
+type Ranges = BTreeMap<(Space, Token, Token), Known>;
+
+/// The results of earlier surveys, by the table that is being converted.
+#[derive(Default)]
+pub(super) struct Surveys(RefCell<BTreeMap<TableId, Ranges>>);
+
+/// The ranges in which this node stores its tablets of some tables and of their CDC logs.
+fn own_ranges(state: &ClusterState, tables: &[TableId]) -> Vec<(TableId, SpaceRange)> {
+    let logs = tables.iter().filter_map(|table| state.cdc_log(*table));
+    let mut found = Vec::new();
+    for table in tables.iter().copied().chain(logs) {
+        let Some((map, spaces)) = state.tablets.get(table).zip(state.space_assignments(table))
+        else {
+            continue;
+        };
+        for (first, tablet) in map.ranges() {
+            if tablet.storage_on(state.local.host_id).is_some() {
+                let ranges = stored_ranges(spaces, (first.0, tablet.last_token.0));
+                found.extend(ranges.map(|range| (table, range)));
+            }
+        }
+    }
+    found
+}
+
+impl Surveys {
+    pub(super) fn retain(&self, is_wanted: impl Fn(TableId) -> bool) {
+        self.0.borrow_mut().retain(|table, _| is_wanted(*table));
+    }
+
+    /// Flushes the `tables` that are converted with `base`, and reads them.
+    pub(super) async fn run(
+        &self,
+        node: &RepairContext,
+        base: TableId,
+        tables: &[TableId],
+        is_urgent: bool,
+    ) -> Result<Findings, NodeError> {
+        let ranges = own_ranges(&node.states.load(), tables);
+        let both = ranges
+            .iter()
+            .flat_map(|(_, range)| [*range, range.companion()]);
+        let both = Arc::<[SpaceRange]>::from_iter(both);
+        let losses = node.storage.for_repair().lost_ranges();
+        if losses
+            .iter()
+            .any(|lost| both.iter().any(|range| lost.within(*range).is_some()))
+        {
+            return Err(NodeError::Damaged);
+        }
+        try_join_all(
+            node.shards
+                .iter()
+                .map(|shard| shard.flush_ranges(Arc::clone(&both))),
+        )
+        .await?;
+        let throttle = (!is_urgent).then(|| node.env.background.parallel_throttle("conversions"));
+        let surveys =
+            stream::iter(ranges).map(|range| self.survey(node, base, range, throttle.as_ref()));
+        let mut surveys = surveys.buffer_unordered(node.shards.len());
+        let mut all = Findings {
+            newest: WriteTime::MIN,
+            undecided: Vec::new(),
+            abandoned: Vec::new(),
+        };
+        while let Some(found) = surveys.try_next().await? {
+            all.newest = all.newest.max(found.newest);
+            all.undecided.extend(found.undecided);
+            all.abandoned.extend(found.abandoned);
+        }
+        Ok(all)
+    }
+
+    async fn survey(
+        &self,
+        node: &RepairContext,
+        base: TableId,
+        (table, range): (TableId, SpaceRange),
+        throttle: Option<&Throttle>,
+    ) -> Result<Findings, NodeError> {
+        let (key, storage) = (
+            (range.space, range.first, range.last),
+            node.storage.for_repair(),
+        );
+        let known = self
+            .0
+            .borrow()
+            .get(&base)
+            .and_then(|all| all.get(&key).cloned());
+        // In this order, so that the snapshot has all changes, and the next survey all that it lacks.
+        let (sequence, both) = (storage.sequence(), [range, range.companion()]);
+        let changes = known
+            .as_ref()
+            .and_then(|known| storage.changes_since(known.sequence));
+        let scan = Scan {
+            node,
+            throttle,
+            table,
+            changes: changes.map(|all| all.restricted_to(&both)),
+            snapshot: storage.snapshot(false).restricted_to(&both),
+        };
+        let (newest, before) = known.map_or((WriteTime::MIN, BTreeSet::new()), |known| {
+            (known.newest, known.undecided)
+        });
+        let newest = newest.max(scan.newest_write(range).await?);
+        let found = scan
+            .undecided(range, before.iter().map(|(token, _)| *token))
+            .await?;
+        if let Some(sequence) = sequence {
+            let undecided = found.iter().map(|one| (one.token, one.ballot)).collect();
+            let known = Known {
+                sequence,
+                newest,
+                undecided,
+            };
+            self.0
+                .borrow_mut()
+                .entry(base)
+                .or_default()
+                .insert(key, known);
+        }
+        let abandoned = found
+            .iter()
+            .filter(|one| before.contains(&(one.token, one.ballot)));
+        Ok(Findings {
+            newest,
+            abandoned: abandoned.map(|one| one.key.clone()).collect(),
+            undecided: found.into_iter().map(|one| one.key).collect(),
+        })
+    }
+}
+
+/// The reads of one range.
+struct Scan<'s> {
+    node: &'s RepairContext,
+    throttle: Option<&'s Throttle>,
+    table: TableId,
+    snapshot: RepairSnapshot,
+    /// All that it must read, if the range is known.
+    changes: Option<RepairChanges>,
+}
+
+impl Scan<'_> {
+    async fn step<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, NodeError> + Send + 'static,
+    ) -> Result<T, NodeError> {
+        let env = &self.node.env;
+        let (output, cpu_time) = env
+            .background
+            .measure(&env.spawn, "survey a table", work)
+            .await?;
+        if let Some(pause) = self
+            .throttle
+            .map(|throttle| throttle.charge_weighted(cpu_time, Default::default()))
+        {
+            tokio::time::sleep(pause).await;
+        }
+        output
+    }
+
+    fn read(&self, range: SpaceRange, from: ExportCursor) -> RepairRead {
+        RepairRead {
+            table: self.table,
+            range,
+            from,
+            bytes: length_usize(self.node.chunk_bytes()),
+            policy: PurgePolicy {
+                gc_before: Seconds::MIN,
+                floor: WriteTime::MIN,
+                now: Seconds::MIN,
+            },
+            seed: 0,
+        }
+    }
+
+    async fn newest_write(&self, range: SpaceRange) -> Result<WriteTime, NodeError> {
+        let (mut newest, mut next) = (None, Some(ExportCursor::before(range.first)));
+        while let Some(from) = next {
+            let (read, snapshot, changes) = (
+                self.read(range, from),
+                self.snapshot.clone(),
+                self.changes.clone(),
+            );
+            let found;
+            (found, next) = self
+                .step(move || Ok(snapshot.newest_write(&read, changes.as_ref())?))
+                .await?;
+            newest = newest.max(found);
+        }
+        Ok(newest.unwrap_or(WriteTime::MIN))
+    }
+
+    /// The undecided values of a range. Those that are older than the changes are among the tokens `known`.
+    async fn undecided(
+        &self,
+        range: SpaceRange,
+        known: impl Iterator<Item = Token>,
+    ) -> Result<Vec<Undecided>, NodeError> {
+        let (mut found, mut next) = (Vec::new(), Some(ExportCursor::before(range.first)));
+        let mut tokens = BTreeSet::from_iter(known);
+        while let Some(from) = next {
+            let (storage, state) = (self.node.storage.clone(), self.node.states.load());
+            let (snapshot, changes) = (self.snapshot.clone(), self.changes.clone());
+            let (read, mut tokens) = (
+                self.read(range.companion(), from),
+                std::mem::take(&mut tokens),
+            );
+            let scan = move || {
+                let page = |range, from: &_| {
+                    undecided_page(&storage, &snapshot, (&state, read.table), range, from)
+                };
+                let Some(changes) = changes else {
+                    return page(range, &read.from);
+                };
+                let chunk = changes.read_chunk(&read)?;
+                let rows = snapshot.changed_rows(&chunk, &chunk.hashes(None).collect())?;
+                tokens.extend(rows.into_iter().map(|(_, row)| row.token));
+                let mut found = Vec::new();
+                for token in tokens {
+                    let (first, last, mut next) = (token, token, Some(ExportCursor::before(token)));
+                    while let Some(from) = next {
+                        let values;
+                        (values, next) = page(
+                            SpaceRange {
+                                first,
+                                last,
+                                ..range
+                            },
+                            &from,
+                        )?;
+                        found.extend(values);
+                    }
+                }
+                Ok((found, chunk.next))
+            };
+            let values;
+            (values, next) = self.step(scan).await?;
+            found.extend(values);
+        }
+        Ok(found)
+    }
+}
