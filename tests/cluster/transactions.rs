@@ -28,7 +28,7 @@ use tokio::time::sleep;
 use crate::cluster::disk::Disk;
 use crate::cluster::elastic::grow;
 use crate::cluster::storage::until;
-use crate::cluster::{OPTIONS, until_all_are_up};
+use crate::cluster::{OPTIONS, post, until_all_are_up};
 
 /// `IP:PORT` of a running CQL server, in place of a node of our own.
 const AGAINST_VARIABLE: &str = "TRANSACTIONS_AGAINST";
@@ -263,6 +263,109 @@ async fn one_of_64_clients_gets_a_unique_value() {
         let select = format!("SELECT id FROM k.users {restriction}");
         assert_eq!(insist(&driver, &select).await, winners);
     }
+}
+
+/// Starts three nodes with the table `k.users`, whose addresses are unique regardless of case.
+async fn cluster_with_addresses() -> (Vec<Node>, Driver) {
+    let options = [&OPTIONS[..], &["--num-tokens", "1"]].concat();
+    let nodes = Node::start_cluster(program(), &[2, 1, 1], &options).await;
+    until_all_are_up(&nodes).await;
+    let driver = Driver::connect(nodes[0].address()).await;
+    create_keyspace(&driver, "k", 3, "AND tablets = {'initial': 2}").await;
+    for statement in [
+        "CREATE TABLE k.users (id int PRIMARY KEY, email text NOT NULL, n int) WITH transactional_mode = 'full'",
+        "CREATE UNIQUE INDEX ON k.users (email) WITH OPTIONS = {'case_sensitive': 'false'}",
+    ] {
+        insist(&driver, statement).await;
+    }
+    let read = "BEGIN TRANSACTION SELECT id FROM k.users WHERE email = ''; COMMIT TRANSACTION";
+    for node in &nodes {
+        until(async || node.connect().await.query(read).await.is_ok()).await;
+    }
+    (nodes, driver)
+}
+
+fn int(number: i32) -> Option<Vec<u8>> {
+    Some(number.to_be_bytes().to_vec())
+}
+
+#[tokio::test]
+async fn concurrent_sign_ups_agree_on_one_owner_without_an_error() {
+    let (_nodes, driver) = cluster_with_addresses().await;
+    let sign_up = async |id: i32| {
+        let email = if id % 2 == 0 { "Ann" } else { "aNN" };
+        let text = format!(
+            "BEGIN TRANSACTION LET u = (SELECT id FROM k.users WHERE email = '{email}'); SELECT [branch], coalesce(u.id, {id}); \
+             IF u IS NULL THEN INSERT INTO k.users (id, email) VALUES ({id}, '{email}'); END IF COMMIT TRANSACTION"
+        );
+        driver.run(&text).await.unwrap().remove(0)
+    };
+    let results = join_all((0..32).map(sign_up)).await;
+    let owners = insist(&driver, "SELECT id FROM k.users").await;
+    assert_eq!(owners.len(), 1);
+    assert_eq!(results.iter().filter(|row| row[0] == int(1)).count(), 1);
+    assert!(
+        results.iter().all(|row| row[1..] == owners[0]),
+        "{results:?}"
+    );
+
+    // Whichever node leads its partition tests the row, and starts the total.
+    let add = async |id: i32| {
+        let text = format!("UPDATE k.users SET n = coalesce(n, 0) + 1 WHERE id = {id}");
+        match driver.run(&text).await {
+            Ok(_) => assert_eq!([int(id)], owners[0][..]),
+            Err(Failure::Invalid(why)) => assert!(why.contains("is NOT NULL"), "{why}"),
+            Err(failure) => panic!("{text}: {failure:?}"),
+        }
+    };
+    join_all((0..96).map(|step| add(step % 32))).await;
+    assert_eq!(insist(&driver, "SELECT n FROM k.users").await, [[int(3)]]);
+}
+
+/// No duplicate arises here, so only the lock of a free value keeps both from being applied.
+#[tokio::test]
+async fn two_transactions_cannot_both_miss_the_value_that_the_other_writes() {
+    let (_nodes, driver) = cluster_with_addresses().await;
+    let write = async |id: i32| {
+        let other = id ^ 1;
+        let text = format!(
+            "BEGIN TRANSACTION LET u = (SELECT id FROM k.users WHERE email = '{other}'); SELECT [branch]; \
+             IF u IS NULL THEN INSERT INTO k.users (id, email) VALUES ({id}, '{id}'); END IF COMMIT TRANSACTION"
+        );
+        driver.run(&text).await.unwrap() == [[int(1)]]
+    };
+    for pair in 0..24 {
+        let (first, second) = tokio::join!(write(2 * pair), write(2 * pair + 1));
+        assert_ne!(first, second, "pair {pair}");
+    }
+}
+
+#[tokio::test]
+async fn a_transaction_does_not_read_by_an_index_that_is_being_built() {
+    const BUILD_STEP: &str = "/v2/error_injection/injection/view_build_step";
+    let node = Node::start(program(), 1, &OPTIONS).await;
+    let driver = Driver::connect(node.address()).await;
+    create_keyspace(&driver, "k", 1, "").await;
+    post(&node, BUILD_STEP).await;
+    for statement in [
+        "CREATE TABLE k.users (id int PRIMARY KEY, email text) WITH transactional_mode = 'full'",
+        "INSERT INTO k.users (id, email) VALUES (1, 'Ann')",
+        "CREATE UNIQUE INDEX ON k.users (email) WITH OPTIONS = {'case_sensitive': 'false'}",
+    ] {
+        insist(&driver, statement).await;
+    }
+    let select = "SELECT id FROM k.users WHERE email = 'ann'";
+    let read = format!("BEGIN TRANSACTION {select}; COMMIT TRANSACTION");
+    let refused = driver.run(&read).await;
+    assert!(
+        matches!(&refused, Err(Failure::Invalid(why)) if why.contains("until it is built")),
+        "{refused:?}"
+    );
+    assert_eq!(insist(&driver, select).await, [[int(1)]]);
+
+    node.api("DELETE", BUILD_STEP).await.unwrap();
+    until(async || driver.run(&read).await.is_ok()).await;
+    assert_eq!(insist(&driver, &read).await, [[int(1)]]);
 }
 
 /// It uses only what Cassandra 6 has too, so a run against that tests the checks themselves.

@@ -5,7 +5,9 @@
 mod calculation;
 mod condition;
 mod encoding;
+mod found_rows;
 mod list_change;
+mod not_null;
 mod retime;
 
 use std::sync::Arc;
@@ -13,15 +15,18 @@ use std::sync::Arc;
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{PartitionKey, WriteTime};
 
+use crate::clustering::{Slice, Slices};
 use crate::expiry::expiry_time;
 use crate::large::cells;
-use crate::read::{ColumnSet, ReadCommand, ReadResult, RowName};
-use crate::row::{RowBuf, RowRef};
+use crate::read::{ColumnSet, ReadCommand, ReadResult};
+use crate::row::RowBuf;
 use crate::update::{PartitionUpdate, PartitionUpdateBuilder, UNASSIGNED};
 
 pub use calculation::{Calculation, Sign};
 pub use condition::{ColumnCondition, Condition, ConditionError, RowTest, ValueTest};
+pub(crate) use found_rows::FoundRows;
 pub use list_change::{ListChange, ListOperation};
+pub use not_null::{check_not_null, read_not_null};
 
 /// A change of one partition that is applied only if all of its conditions hold.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,6 +51,8 @@ pub struct ConditionalUpdate {
     /// Whether the coordinator of that transaction gets the rows that were read. A leader refuses it if they exceed
     /// [`ConditionalUpdate::SHORT_READ_BYTES`].
     pub returns_rows: bool,
+    /// Whether the rows that result from it must have their `NOT NULL` columns. Release 0.5 lacks it.
+    pub tests_not_null: bool,
 }
 
 /// The outcome of a conditional update.
@@ -78,10 +85,9 @@ impl ConditionalUpdate {
                 ELEMENT_BYTES
             }
         });
-        let numbers = self
-            .calculations
-            .iter()
-            .map(|one| ELEMENT_BYTES + one.operand.len());
+        let numbers = self.calculations.iter().map(|one| {
+            ELEMENT_BYTES + one.operand.len() + one.default.as_deref().map_or(0, <[u8]>::len)
+        });
         self.update.encoded_len() + lists.chain(numbers).sum::<usize>()
     }
 
@@ -98,14 +104,35 @@ impl ConditionalUpdate {
         lists.chain(self.calculations.iter().map(|one| one.column))
     }
 
+    /// Has it test `NOT NULL` on the rows that result, and read what that takes.
+    pub fn test_not_null(&mut self, table: &Table) {
+        self.tests_not_null = true;
+        read_not_null(table, &mut self.read);
+        let rows = self.update.rows.iter();
+        let open = rows.filter(|(_, row)| not_null::may_lack_value(table, row.as_ref()));
+        let mut slices = Vec::from_iter(open.map(|(key, _)| Slice::row(key)));
+        if slices.is_empty() {
+            return;
+        }
+        // A read with a limit names no row, and takes just any.
+        if self.read.row_limit.take().is_none() {
+            slices.extend_from_slice(self.read.slices.as_slice());
+        }
+        self.read.slices = Slices::new(slices);
+    }
+
+    /// Whether its outcome depends on stored rows.
+    #[must_use]
+    #[inline]
+    pub fn needs_rows(&self) -> bool {
+        !self.conditions.is_empty() || self.has_dependent_changes() || self.tests_not_null
+    }
+
     /// Whether it is a transaction that needs no rows.
     #[must_use]
     #[inline]
     pub fn is_blind(&self) -> bool {
-        self.is_transaction
-            && !self.returns_rows
-            && self.conditions.is_empty()
-            && !self.has_dependent_changes()
+        self.is_transaction && !self.returns_rows && !self.needs_rows()
     }
 
     /// Returns its conditions alone, with a read of only the elements that it tests or writes; `None` if that would save nothing.
@@ -149,6 +176,7 @@ impl ConditionalUpdate {
             update: PartitionUpdate::default(),
             is_transaction: false,
             returns_rows: false,
+            tests_not_null: false,
         }))
     }
 
@@ -199,7 +227,7 @@ impl ConditionalUpdate {
     /// Tests the conditions against what [`ConditionalUpdate::read`] has found. If they hold, returns what to write at `time`.
     ///
     /// # Errors
-    /// A list index is out of bounds, a calculation fails, or a column was dropped.
+    /// A list index is out of bounds, a calculation fails, a constraint is violated, or a column was dropped.
     pub fn evaluate(
         &self,
         table: &Table,
@@ -244,40 +272,10 @@ impl ConditionalUpdate {
             }
             update = builder.finish();
         }
+        if self.tests_not_null {
+            not_null::check_rows(table, &update, &self.read, &rows)?;
+        }
         let has_newer_cells = rows.max_timestamp() > Some(time);
         Ok((ConditionalResult::Applied { has_newer_cells }, Some(update)))
-    }
-}
-
-/// The live rows of one partition, by name.
-pub(crate) struct FoundRows<'r> {
-    static_row: Option<RowRef<'r>>,
-    /// Ascending by clustering key.
-    rows: smallvec::SmallVec<(&'r [u8], RowRef<'r>), 2>,
-}
-
-impl<'r> FoundRows<'r> {
-    pub(crate) fn new(found: &'r ReadResult) -> Self {
-        let (mut static_row, mut rows) = (None, smallvec::SmallVec::new());
-        for row in found {
-            static_row = row.partition.static_row;
-            rows.extend(row.clustering.zip(row.row));
-        }
-        Self { static_row, rows }
-    }
-
-    pub(crate) fn get(&self, name: &RowName) -> Option<RowRef<'r>> {
-        let Some(clustering) = name else {
-            return self.static_row;
-        };
-        let index = self
-            .rows
-            .binary_search_by(|(key, _)| (*key).cmp(clustering));
-        self.rows.get(index.ok()?).map(|(_, row)| *row)
-    }
-
-    fn max_timestamp(&self) -> Option<WriteTime> {
-        let rows = self.rows.iter().map(|(_, row)| *row).chain(self.static_row);
-        rows.filter_map(RowRef::max_timestamp).max()
     }
 }

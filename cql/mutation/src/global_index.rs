@@ -1,7 +1,7 @@
 //! The keys of the table that holds a global index: a partition for each term, a row for each base row that has it.
 
 use bytes::Bytes;
-use cql_schema::{IndexTarget, Table};
+use cql_schema::{Column, IndexTarget, Table};
 use cql_types::{
     BoundKind, CqlType, KeyError, PartitionKey, Token, bound_bytes, decode_clustering,
     encode_clustering_prefix, encode_value,
@@ -9,7 +9,7 @@ use cql_types::{
 
 use crate::clustering::ClusteringKey;
 use crate::digest::digest_128;
-use crate::terms::{TERM_BYTES_MAX, encode_term};
+use crate::terms::{TERM_BYTES_MAX, encode_term, fold_case};
 
 /// The partition of the entries of one value in a column of type `column`. `values` is that value, element or key, or the key
 /// and the value of a map entry.
@@ -51,11 +51,19 @@ pub fn index_partition(
 ///
 /// A long term ends in a hash of the whole. A collision could refuse a value, but never admit a duplicate.
 pub(crate) fn unique_partition<'v>(
-    values: impl IntoIterator<Item = (&'v CqlType, &'v [u8])>,
+    values: impl IntoIterator<Item = (&'v Column, &'v [u8])>,
+    ignores_case: bool,
 ) -> Result<PartitionKey, KeyError> {
     let mut term = Vec::new();
-    for (ty, value) in values {
-        encode_value(ty, value, &mut term)?;
+    for (column, value) in values {
+        if ignores_case
+            && column.can_ignore_case()
+            && let Ok(text) = str::from_utf8(value)
+        {
+            encode_value(&column.ty, fold_case(text).as_bytes(), &mut term)?;
+        } else {
+            encode_value(&column.ty, value, &mut term)?;
+        }
     }
     if let Some(start) = term.get(..TERM_BYTES_MAX) {
         term = [start, &digest_128(&term).to_le_bytes()].concat();

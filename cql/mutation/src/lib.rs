@@ -72,7 +72,7 @@ pub use collection::{
 };
 pub use conditional::{
     Calculation, ColumnCondition, Condition, ConditionError, ConditionalResult, ConditionalUpdate,
-    ListChange, ListOperation, RowTest, Sign, ValueTest,
+    ListChange, ListOperation, RowTest, Sign, ValueTest, check_not_null, read_not_null,
 };
 pub use counter::{CounterFold, CounterUpdate, CounterWriter};
 pub use digest::digest_128;
@@ -106,8 +106,8 @@ pub use read::{
     PartitionRows, Partitions, Position, Predicate, Progress, Ranking, ReadCommand, ReadResult,
     ReadStats, Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows, Rounds,
     RowCopies, RowName, RowRead, RowSelection, RowSource, Scorer, ShortRead, SortedRows, SourceEnd,
-    Statics, WrittenRows, is_prefix_pattern, may_omit_shadowed, merge_wanted, reconcile,
-    reconcile_narrowed, slices_after,
+    Statics, UniqueLookup, WrittenRows, is_prefix_pattern, may_omit_shadowed, merge_wanted,
+    reconcile, reconcile_narrowed, slices_after,
 };
 pub use row::{
     CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, PlainRow,

@@ -47,6 +47,7 @@ mod rows;
 mod scorer;
 mod selection;
 mod source;
+mod unique_lookup;
 mod wanted;
 
 pub use align::reconcile_narrowed;
@@ -76,4 +77,5 @@ pub use rows::{PartitionRows, ReplicaRows};
 pub use scorer::Scorer;
 pub use selection::RowSelection;
 pub use source::{FirstRanges, RowCopies, RowSource, SortedRows, SourceEnd, may_omit_shadowed};
+pub use unique_lookup::UniqueLookup;
 pub use wanted::merge_wanted;

@@ -1,9 +1,11 @@
 //! Terms: the values by which an index finds rows, and conditions on the terms of analyzed text.
 
 mod analysis;
+mod case_folding;
 
 pub use analysis::analyze;
 use bytes::Bytes;
+pub(crate) use case_folding::fold_case;
 use cql_schema::{Analysis, Case, IndexTarget, Language, Tokenizer};
 use cql_types::{CqlType, KeyError, ListIter, MapIter, encode_value};
 
@@ -56,7 +58,7 @@ const TESTS: [TermTest; 4] = [
     TermTest::Substring,
 ];
 const TARGETS: [IndexTarget; 3] = [IndexTarget::Whole, IndexTarget::Keys, IndexTarget::Values];
-const CASES: [Case; 3] = [Case::Keep, Case::Lower, Case::Upper];
+const CASES: [Case; 4] = [Case::Keep, Case::Lower, Case::Upper, Case::Folded];
 
 fn code<T: PartialEq>(all: &[T], one: &T) -> u8 {
     match all.iter().zip(0..).find(|(other, _)| *other == one) {
@@ -226,7 +228,7 @@ mod tests {
         /// What decodes can be evaluated, and means the same after another trip.
         #[test]
         fn any_bytes_decode_without_a_panic(
-            head in (0..4_u8, 0..5_u8, 0..4_u8, any::<u8>(), 0..50_u8),
+            head in (0..4_u8, 0..5_u8, 0..5_u8, any::<u8>(), 0..50_u8),
             operands in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..3), 0..3),
             text in "[a-cÉ ,]{0,12}",
         ) {

@@ -27,6 +27,7 @@ mod spelling;
 mod strong;
 mod updater;
 
+pub(crate) use change::{NOTHING, under};
 pub use check::{DerivedRows, Difference, Mismatch, ViewComparer, flat_row};
 pub use key::PrimaryKey;
 pub use liveness::generation as view_generation;

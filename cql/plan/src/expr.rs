@@ -9,6 +9,7 @@
 mod aggregate;
 mod arithmetic;
 mod call;
+mod coalesce;
 mod compile;
 mod constant;
 mod functions;
@@ -44,8 +45,8 @@ pub(crate) use compile::{Compiler, Names, cast, field_of, named_call};
 pub(crate) use constant::{default_type, is_open, takes_constant};
 pub(crate) use functions::{
     CAST, ELEMENT, ELEMENT_METADATA_OF_SLICE, FIELD, Function, GREATEST, JSON_ROW, LIST, METADATA,
-    METADATA_OF_PART, METADATA_OF_SLICE, ONLY_FIELDS, SLICE, is_monotonic, mix, result_of,
-    token_by,
+    METADATA_OF_PART, METADATA_OF_SLICE, ONLY_FIELDS, SLICE, is_monotonic, may_be_empty, mix,
+    result_of, token_by,
 };
 pub(crate) use label::{is_constant, label, reference_name};
 pub(crate) use markers::{Receiver, Variables};

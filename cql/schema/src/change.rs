@@ -376,6 +376,20 @@ pub struct CreateIndex {
     pub if_not_exists: bool,
 }
 
+impl CreateIndex {
+    /// Whether it asks for a unique index that ignores case.
+    #[must_use]
+    pub fn ignores_case(&self) -> bool {
+        let is_off = |(name, value): &(String, String)| {
+            name == "case_sensitive" && value.eq_ignore_ascii_case("false")
+        };
+        !self.unique.is_empty()
+            && self.properties.iter().any(
+                |(_, value)| matches!(value, PropertyValue::Map(options) if options.iter().any(is_off)),
+            )
+    }
+}
+
 /// The target of CREATE INDEX.
 #[derive(Debug, Clone, PartialEq)]
 pub struct IndexedColumn {

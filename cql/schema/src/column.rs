@@ -37,6 +37,18 @@ pub struct Column {
 }
 
 impl Column {
+    /// Whether it has the constraint `NOT NULL`.
+    #[must_use]
+    pub fn is_not_null(&self) -> bool {
+        self.constraints.contains(&Constraint::NotNull)
+    }
+
+    /// Whether a unique index can ignore its case. The primary key is always compared as it is stored.
+    #[must_use]
+    pub fn can_ignore_case(&self) -> bool {
+        self.kind == ColumnKind::Regular && matches!(self.ty, CqlType::Ascii | CqlType::Text)
+    }
+
     /// Identifies it within its table, also after a rename.
     #[must_use]
     pub const fn id(&self) -> ColumnId {

@@ -23,6 +23,7 @@ pub fn index_table(base: &Table, index: &Index) -> Option<Table> {
         _ if index.is_unique() => ViewKind::Unique {
             name,
             columns: index.unique.clone(),
+            ignores_case: index.ignores_case(),
         },
         ColumnId::Cell(column) => ViewKind::Index {
             name,

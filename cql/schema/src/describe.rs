@@ -7,7 +7,7 @@ use cql_types::{ComponentOrder, CqlType, UdtType, quoted, to_literal, to_text};
 pub use function::{describe_aggregate, describe_function};
 
 use crate::column::{Column, ColumnKind};
-use crate::index::{CLASS_NAME, Index, IndexClass, TARGET};
+use crate::index::{CLASS_NAME, Index, IndexClass, TARGET, UNIQUE};
 use crate::keyspace::{Keyspace, KeyspaceKind};
 use crate::options::{
     OptionMap, RateLimit, TableOptions, TabletOptions, TombstoneGc, TransactionalMode,
@@ -148,7 +148,14 @@ pub fn describe_index(table: &Table, index: &Index) -> String {
         quoted(&table.name)
     );
     match options.remove(CLASS_NAME) {
-        None if index.is_unique() => format!("CREATE UNIQUE {subject};"),
+        None if index.is_unique() => {
+            options.remove(UNIQUE);
+            if options.is_empty() {
+                format!("CREATE UNIQUE {subject};")
+            } else {
+                format!("CREATE UNIQUE {subject} WITH OPTIONS = {};", map(&options))
+            }
+        }
         None => format!("CREATE {subject};"),
         Some(class) if options.is_empty() => {
             format!("CREATE CUSTOM {subject} USING {};", text(&class))

@@ -118,7 +118,7 @@ impl Index {
             custom.remove(CLASS_NAME),
         );
         // SASI keeps unknown options, so the option counts only without a class.
-        let is_unique = class.is_none() && custom.contains_key(UNIQUE);
+        let is_unique = class.is_none() && custom.remove(UNIQUE).is_some();
         let unique = is_unique
             .then(|| listed_columns(&text, columns))
             .flatten()
@@ -145,6 +145,7 @@ impl Index {
                 target.term_type(&column.ty),
                 warnings,
             )?,
+            None if is_unique => (IndexClass::Plain, class::unique(&custom, &unique)?),
             None if parts.is_local => (IndexClass::Local, Analysis::default()),
             None => (IndexClass::Plain, Analysis::default()),
         };
@@ -165,6 +166,12 @@ impl Index {
     #[must_use]
     pub const fn is_unique(&self) -> bool {
         !self.unique.is_empty()
+    }
+
+    /// Whether it is a unique index that ignores the case of the columns that [allow it](Column::can_ignore_case).
+    #[must_use]
+    pub const fn ignores_case(&self) -> bool {
+        matches!(self.analysis.case, Case::Folded)
     }
 
     /// All its columns.

@@ -42,6 +42,15 @@ impl Index {
             && self.columns().all(has_value)
     }
 
+    /// Whether it is a unique index, and a condition on one of its columns allows only one of that column's terms.
+    #[must_use]
+    pub fn is_fixed_by(&self, lookup: Lookup) -> bool {
+        self.is_unique()
+            && (lookup == Lookup::Equal(IndexTarget::Whole)
+                || self.ignores_case()
+                    && lookup == Lookup::Terms(IndexTarget::Whole, self.analysis))
+    }
+
     /// Whether it finds every row that satisfies a condition.
     #[must_use]
     pub fn serves(&self, column: ColumnId, lookup: Lookup) -> bool {
@@ -58,7 +67,8 @@ impl Index {
                 Lookup::AnyOf => has_values(IndexTarget::Whole),
                 Lookup::Range | Lookup::Prefix => has_values(IndexTarget::Whole) && is_ordered,
                 Lookup::Terms(target, analysis) => {
-                    self.is_attached() && (self.target, self.analysis) == (target, analysis)
+                    (self.is_attached() || self.ignores_case())
+                        && (self.target, self.analysis) == (target, analysis)
                 }
             }
     }

@@ -43,6 +43,8 @@ pub enum ViewKind {
         name: Arc<str>,
         /// The base columns whose values make the term.
         columns: Vec<ColumnId>,
+        /// See [`Index::ignores_case`](crate::Index::ignores_case).
+        ignores_case: bool,
     },
 }
 

@@ -222,6 +222,7 @@ keywords! {
     End "END",
     Let "LET",
     Then "THEN",
+    Else "ELSE",
     Transaction "TRANSACTION",
     Unique "UNIQUE",
     Check "CHECK",

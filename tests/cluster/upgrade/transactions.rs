@@ -60,6 +60,41 @@ async fn transactions_are_refused_until_all_nodes_support_them() {
     assert_eq!(texts(&nodes[0], read).await, [["ax"], ["by"]]);
 }
 
+const EXTENDED: [&str; 8] = [
+    "DELETE FROM k.t WHERE p = 1 IF coalesce(n, 0) = 0",
+    "SELECT coalesce(n, 0) FROM k.t",
+    "UPDATE k.t SET v = 'a', n = coalesce(n, 0) + 1 WHERE p = 1",
+    "UPDATE k.t SET n = 1 WHERE p = 1",
+    "BEGIN TRANSACTION UPDATE k.t SET n = 1 WHERE p = 1; COMMIT TRANSACTION",
+    "BEGIN TRANSACTION LET x = (SELECT n FROM k.t WHERE p = 1); IF x IS NULL THEN ELSE DELETE FROM k.t WHERE p = 2; END IF COMMIT TRANSACTION",
+    "BEGIN TRANSACTION SELECT p FROM k.t WHERE v = 'a'; COMMIT TRANSACTION",
+    "CREATE UNIQUE INDEX ON k.t (v) WITH OPTIONS = {'case_sensitive': 'false'}",
+];
+
+#[tokio::test]
+async fn the_extensions_of_transactions_wait_for_their_feature() {
+    let suppress = "[{name: suppress_features, value: extended_transactions}]";
+    let mut nodes = start_old_cluster(&[1], &[INJECTIONS, suppress]).await;
+    for statement in [
+        "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}",
+        "CREATE TABLE k.t (p int PRIMARY KEY, v text NOT NULL, n int) WITH transactional_mode = 'full'",
+        "CREATE UNIQUE INDEX ON k.t (v)",
+    ] {
+        request(&nodes[0], Quorum, statement).await.unwrap();
+    }
+    for statement in EXTENDED {
+        let refused = request(&nodes[0], Quorum, statement).await.unwrap_err();
+        assert!(refused.contains("upgrade"), "{statement}: {refused}");
+    }
+
+    upgrade_node(&mut nodes, 0).await;
+    until_features_are_enabled(&nodes).await;
+    answer(&nodes[0], "SELECT JSON v FROM k.t").await;
+    for statement in EXTENDED {
+        request(&nodes[0], Quorum, statement).await.unwrap();
+    }
+}
+
 async fn upgrade(nodes: &mut [Node], number: usize) {
     upgrade_node(nodes, number).await;
     // A write is not repeated, so it must not meet an election.

@@ -123,3 +123,24 @@ BEGIN TRANSACTION SELECT * FROM by_v WHERE v = 1; COMMIT TRANSACTION;
 -- error INVALID: A transaction cannot use $KS.by_v, which is a materialized view (line 1:32 'by_v'); use its base table [errors#transaction]
 BEGIN TRANSACTION DELETE FROM t WHERE k = ?; COMMIT TRANSACTION;
 -- error INVALID: Invalid amount of bind variables: expected 1 but 0 were bound; gocql sends values only if it prepares the statement; end it with the comment -- batch [errors#markers]
+
+# Each branch needs its permissions, and a read by a unique index those of any read.
+CREATE TABLE users (k int PRIMARY KEY, email text NOT NULL MASKED WITH DEFAULT, name text, pin int MASKED WITH mask_replace(0)) WITH transactional_mode = 'full';
+CREATE UNIQUE INDEX ON users (email);
+CREATE UNIQUE INDEX ON users (name);
+INSERT INTO users (k, email, name, pin) VALUES (1, 'a', 'ann', 1234);
+CREATE ROLE eve WITH LOGIN = true AND PASSWORD = '$PASSWORD';
+@as eve BEGIN TRANSACTION SELECT k FROM users WHERE name = 'ann'; COMMIT TRANSACTION;
+GRANT SELECT ON users TO eve;
+@as eve BEGIN TRANSACTION SELECT k, pin FROM users WHERE name = 'ann'; COMMIT TRANSACTION;
+@as eve BEGIN TRANSACTION LET u = (SELECT * FROM users WHERE name = 'ann'); SELECT coalesce(u.pin, 1); COMMIT TRANSACTION;
+@as eve BEGIN TRANSACTION LET u = (SELECT k FROM users WHERE email = 'a'); SELECT u.k; COMMIT TRANSACTION;
+@as eve BEGIN TRANSACTION LET u = (SELECT * FROM users WHERE k = 1); SELECT [branch]; IF u IS NULL THEN ELSE IF coalesce(u.pin, 0) = 1234 THEN END IF COMMIT TRANSACTION;
+@as eve BEGIN TRANSACTION LET u = (SELECT * FROM users WHERE k = 1); IF u IS NOT NULL THEN ELSE DELETE FROM users WHERE k = 1; END IF COMMIT TRANSACTION;
+
+# The test of NOT NULL needs no SELECT, but a calculation does.
+REVOKE SELECT ON users FROM eve;
+GRANT MODIFY ON users TO eve;
+@as eve UPDATE users SET pin = 1 WHERE k = 1;
+@as eve UPDATE users SET pin = 1 WHERE k = 2;
+@as eve UPDATE users SET pin = coalesce(pin, 0) + 1 WHERE k = 1;

@@ -206,7 +206,7 @@ BEGIN TRANSACTION LET x = (SELECT * FROM r WHERE k = 1); SELECT x.v; COMMIT TRAN
 BEGIN TRANSACTION LET x = (SELECT * FROM t WHERE k IN (1, 2)); SELECT x.v; COMMIT TRANSACTION;
 -- error INVALID: A LET must select one row; restrict the whole primary key with =, or the partition key and add LIMIT 1 [errors#transaction]
 BEGIN TRANSACTION SELECT * FROM r; COMMIT TRANSACTION;
--- error INVALID: A SELECT in a transaction cannot scan a table or use an index (line 1:32 'r'); restrict the whole partition key [errors#transaction]
+-- error INVALID: A SELECT in a transaction cannot scan a table or use an index (line 1:32 'r'); restrict the whole partition key, or each column of a unique index to one value [errors#transaction]
 BEGIN TRANSACTION SELECT count(*) FROM r WHERE k = 1; COMMIT TRANSACTION;
 -- error INVALID: A SELECT in a transaction cannot have aggregates or GROUP BY (line 1:39 'r'); run this SELECT by itself [errors#transaction]
 BEGIN TRANSACTION SELECT * FROM r WHERE k = 1 ORDER BY c DESC; COMMIT TRANSACTION;

@@ -7,7 +7,7 @@ use cql_schema::{ColumnNumber, Constraint, Table};
 use cql_types::{CqlType, DIGITS_MAX, Decimal, Seconds, WriteTime, can_calculate, compare};
 use num_bigint::BigInt;
 
-use super::condition::ConditionError;
+use super::condition::{ConditionError, reads_as_null};
 use crate::read::RowName;
 use crate::row::{CellRef, ColumnRef, RowBuilder, RowRef};
 use crate::update::PartitionUpdateBuilder;
@@ -25,6 +25,8 @@ pub struct Calculation {
     pub sign: Sign,
     /// A serialized value of the column's type.
     pub operand: Bytes,
+    /// The value that stands in for a null in the cell. Release 0.5 lacks it.
+    pub default: Option<Bytes>,
 }
 
 /// The operator of a [`Calculation`].
@@ -49,9 +51,12 @@ impl Calculation {
             .column_by_number(self.column)
             .ok_or(ConditionError::DroppedColumn)?;
         let stored = found.and_then(|row| row.cell(self.column));
-        let result = self
-            .sign
-            .calculate(&column.ty, stored, &self.operand, now)?;
+        let result = self.sign.calculate(
+            &column.ty,
+            (stored, self.default.as_deref()),
+            &self.operand,
+            now,
+        )?;
         // No other kind of constraint can reject a number. Without one, the rest of the write could still create the row.
         let violated = column
             .constraints
@@ -91,21 +96,23 @@ impl Calculation {
 }
 
 impl Sign {
-    /// The new value of a cell; `None` if the cell is null or a number is empty. Integers wrap, and texts are concatenated.
+    /// The new value of a cell; `None` if both it and its default are null, or a number is empty.
+    /// Integers wrap, and texts are concatenated.
     ///
     /// # Errors
     /// A number has too many digits.
     pub fn calculate(
         self,
         ty: &CqlType,
-        stored: Option<ColumnRef<'_>>,
+        (stored, default): (Option<ColumnRef<'_>>, Option<&[u8]>),
         operand: &[u8],
         now: Seconds,
     ) -> Result<Option<Vec<u8>>, ConditionError> {
-        let Some(ColumnRef::Simple(cell)) = stored else {
-            return Ok(None);
+        let stored = match stored {
+            Some(ColumnRef::Simple(cell)) => cell.live_value(now),
+            Some(ColumnRef::Complex(_)) | None => None,
         };
-        let Some(stored) = cell.live_value(now) else {
+        let Some(stored) = stored.filter(|value| !reads_as_null(ty, value)).or(default) else {
             return Ok(None);
         };
         macro_rules! fixed {

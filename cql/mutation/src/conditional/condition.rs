@@ -55,6 +55,8 @@ pub enum ValueTest {
     Contains(Bytes),
     /// A map has this key.
     ContainsKey(Bytes),
+    /// The other test holds, with this value in place of a null. Release 0.5 lacks it.
+    WithDefault(Bytes, Box<ValueTest>),
 }
 
 /// Why a conditional update cannot be evaluated. Nothing is written.
@@ -75,7 +77,7 @@ pub enum ConditionError {
     /// The result of a calculation has too many digits.
     #[error("{0}")]
     Calculation(Box<str>),
-    /// The result of a calculation violates a constraint.
+    /// The result of a calculation, or a resulting row, violates a constraint.
     #[error("{0}")]
     Constraint(Box<str>),
 }
@@ -203,12 +205,21 @@ impl ValueTest {
                 }
                 _ => false,
             }),
+            Self::WithDefault(default, test) => {
+                let value = value.filter(|value| !reads_as_null(ty, value));
+                test.holds(ty, value.or(Some(default)))
+            }
             Self::ContainsKey(operand) => {
                 matches!(ty, CqlType::Map { .. })
                     && part(ty, value, operand).is_some_and(|(_, value)| value.is_some())
             }
         }
     }
+}
+
+/// Drivers read an empty value as null, unless it is a text or a blob.
+pub(super) const fn reads_as_null(ty: &CqlType, value: &[u8]) -> bool {
+    value.is_empty() && !matches!(ty, CqlType::Ascii | CqlType::Text | CqlType::Blob)
 }
 
 fn compares(

@@ -22,13 +22,17 @@ const CALCULATING_FORMAT: u8 = 2;
 const TRANSACTION_FORMAT: u8 = 3;
 /// The same for a transaction that returns rows.
 const RETURNING_FORMAT: u8 = 4;
+/// This bit of the format says that the update tests `NOT NULL`. It needs the feature `extended_transactions`.
+const TESTS_NOT_NULL: u8 = 0x80;
+/// This bit of a calculation's operator says that a default follows the operand. It needs the same feature.
+const HAS_DEFAULT: u8 = 2;
 const WHAT: &str = "a conditional update";
 
 impl ConditionalUpdate {
     /// Appends the bytes that go to another node.
     pub fn encode(&self, out: &mut Vec<u8>) {
         let calculates = self.is_transaction || !self.calculations.is_empty();
-        out.push(if self.returns_rows {
+        let format = if self.returns_rows {
             RETURNING_FORMAT
         } else if self.is_transaction {
             TRANSACTION_FORMAT
@@ -36,7 +40,15 @@ impl ConditionalUpdate {
             CALCULATING_FORMAT
         } else {
             FORMAT
-        });
+        };
+        out.push(
+            format
+                | if self.tests_not_null {
+                    TESTS_NOT_NULL
+                } else {
+                    0
+                },
+        );
         let mut read = Vec::new();
         self.read.encode(&mut read);
         put_bytes(out, &read);
@@ -71,12 +83,18 @@ impl ConditionalUpdate {
     /// [`DecodeError`] says what is wrong.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let reader = &mut Reader::new(bytes);
-        let format = reader.byte().or_truncated(WHAT)?;
+        let first = reader.byte().or_truncated(WHAT)?;
+        let format = first & !TESTS_NOT_NULL;
         let (calculates, is_transaction) = match format {
             FORMAT => (false, false),
             CALCULATING_FORMAT => (true, false),
             TRANSACTION_FORMAT | RETURNING_FORMAT => (true, true),
-            found => return Err(DecodeError::UnknownFormat { what: WHAT, found }),
+            _ => {
+                return Err(DecodeError::UnknownFormat {
+                    what: WHAT,
+                    found: first,
+                });
+            }
         };
         let read = ReadCommand::decode(reader.bytes().or_truncated(WHAT)?)?;
         let key = match &read.partitions {
@@ -98,6 +116,7 @@ impl ConditionalUpdate {
             update: PartitionUpdate::decode(reader)?,
             is_transaction,
             returns_rows: format == RETURNING_FORMAT,
+            tests_not_null: first & TESTS_NOT_NULL != 0,
         };
         reader.finish(WHAT)?;
         Ok(update)
@@ -135,6 +154,10 @@ fn encode_condition(condition: &Condition, out: &mut Vec<u8>) {
     out.push(2);
     out.extend(column.0.to_le_bytes());
     put_option(part.as_deref(), out);
+    encode_test(test, out);
+}
+
+fn encode_test(test: &ValueTest, out: &mut Vec<u8>) {
     match test {
         ValueTest::Compare(operator, operand) => {
             out.extend([0, operator.code()]);
@@ -155,13 +178,19 @@ fn encode_condition(condition: &Condition, out: &mut Vec<u8>) {
             out.push(3);
             put_bytes(out, operand);
         }
+        ValueTest::WithDefault(default, test) => {
+            out.push(4);
+            put_bytes(out, default);
+            encode_test(test, out);
+        }
     }
 }
 
+const UNKNOWN_CONDITION: DecodeError = DecodeError::Invalid {
+    what: "unknown kind of condition",
+};
+
 fn decode_condition(reader: &mut Reader<'_>) -> Result<Condition, DecodeError> {
-    let unknown = DecodeError::Invalid {
-        what: "unknown kind of condition",
-    };
     let row = take_option(reader)?.map(ClusteringKey::new);
     let test = match reader.byte().or_truncated(WHAT)? {
         0 => RowTest::Exists,
@@ -170,20 +199,27 @@ fn decode_condition(reader: &mut Reader<'_>) -> Result<Condition, DecodeError> {
         2 => RowTest::Column(ColumnCondition {
             column: ColumnNumber(u16::from_le_bytes(reader.array().or_truncated(WHAT)?)),
             part: nullable(reader)?,
-            test: match reader.byte().or_truncated(WHAT)? {
-                0 => {
-                    let operator = Operator::from_code(reader.byte().or_truncated(WHAT)?);
-                    ValueTest::Compare(operator.ok_or(unknown)?, nullable(reader)?)
-                }
-                1 => ValueTest::In(several(reader, nullable)?),
-                2 => ValueTest::Contains(value(reader)?),
-                3 => ValueTest::ContainsKey(value(reader)?),
-                _ => return Err(unknown),
-            },
+            test: decode_test(reader, true)?,
         }),
-        _ => return Err(unknown),
+        _ => return Err(UNKNOWN_CONDITION),
     };
     Ok(Condition { row, test })
+}
+
+fn decode_test(reader: &mut Reader<'_>, may_have_default: bool) -> Result<ValueTest, DecodeError> {
+    Ok(match reader.byte().or_truncated(WHAT)? {
+        0 => {
+            let operator = Operator::from_code(reader.byte().or_truncated(WHAT)?);
+            ValueTest::Compare(operator.ok_or(UNKNOWN_CONDITION)?, nullable(reader)?)
+        }
+        1 => ValueTest::In(several(reader, nullable)?),
+        2 => ValueTest::Contains(value(reader)?),
+        3 => ValueTest::ContainsKey(value(reader)?),
+        4 if may_have_default => {
+            ValueTest::WithDefault(value(reader)?, Box::new(decode_test(reader, false)?))
+        }
+        _ => return Err(UNKNOWN_CONDITION),
+    })
 }
 
 fn encode_list_change(change: &ListChange, out: &mut Vec<u8>) {
@@ -234,16 +270,24 @@ fn encode_calculation(calculation: &Calculation, out: &mut Vec<u8>) {
     put_option(calculation.row.as_deref(), out);
     out.extend(calculation.column.0.to_le_bytes());
     out.extend(calculation.ttl.to_le_bytes());
-    out.push((calculation.sign == Sign::Minus).into());
+    let default = calculation.default.as_ref();
+    out.push(u8::from(calculation.sign == Sign::Minus) | default.map_or(0, |_| HAS_DEFAULT));
     put_bytes(out, &calculation.operand);
+    if let Some(default) = default {
+        put_bytes(out, default);
+    }
 }
 
 fn decode_calculation(reader: &mut Reader<'_>) -> Result<Calculation, DecodeError> {
+    let row = take_option(reader)?.map(ClusteringKey::new);
+    let column = ColumnNumber(u16::from_le_bytes(reader.array().or_truncated(WHAT)?));
+    let ttl = u32::from_le_bytes(reader.array().or_truncated(WHAT)?);
+    let operator = reader.byte().or_truncated(WHAT)?;
     Ok(Calculation {
-        row: take_option(reader)?.map(ClusteringKey::new),
-        column: ColumnNumber(u16::from_le_bytes(reader.array().or_truncated(WHAT)?)),
-        ttl: u32::from_le_bytes(reader.array().or_truncated(WHAT)?),
-        sign: match reader.byte().or_truncated(WHAT)? {
+        row,
+        column,
+        ttl,
+        sign: match operator & !HAS_DEFAULT {
             0 => Sign::Plus,
             1 => Sign::Minus,
             _ => {
@@ -253,5 +297,8 @@ fn decode_calculation(reader: &mut Reader<'_>) -> Result<Calculation, DecodeErro
             }
         },
         operand: value(reader)?,
+        default: (operator & HAS_DEFAULT != 0)
+            .then(|| value(reader))
+            .transpose()?,
     })
 }

@@ -6,6 +6,7 @@ use cql_types::PartitionKey;
 use super::command::{Order, Partitions, ReadCommand};
 use super::filter::{Comparison, Operator, Predicate};
 use crate::global_index::{index_partition, unique_partition};
+use crate::terms::TermTest;
 
 /// The comparison that a read starts from, and the index that serves it.
 #[derive(Debug, Clone, Copy)]
@@ -19,8 +20,29 @@ pub struct IndexedCondition<'a> {
     command: &'a ReadCommand,
 }
 
-/// The one value that a read allows in a column.
-fn only_value<'c>(table: &Table, command: &'c ReadCommand, column: ColumnId) -> Option<&'c [u8]> {
+/// The partition of a unique index that has the entry of the only row of a read. There is none unless the read has one value
+/// for each of its columns.
+pub(super) fn unique_term(
+    table: &Table,
+    index: &Index,
+    command: &ReadCommand,
+) -> Option<PartitionKey> {
+    let typed = |id| {
+        table
+            .column_by_id(id)
+            .zip(only_value(table, index, command, id))
+    };
+    let values = index.columns().map(typed).collect::<Option<Vec<_>>>()?;
+    unique_partition(values, index.ignores_case()).ok()
+}
+
+/// The one value that a read allows in a column of a unique index, apart from the case that this ignores.
+fn only_value<'c>(
+    table: &Table,
+    index: &Index,
+    command: &'c ReadCommand,
+    column: ColumnId,
+) -> Option<&'c [u8]> {
     if let (ColumnId::PartitionKey(at), Partitions::Keys(keys)) = (column, &command.partitions)
         && let [key] = &keys[..]
     {
@@ -39,6 +61,11 @@ fn only_value<'c>(table: &Table, command: &'c ReadCommand, column: ColumnId) -> 
                 && values.len() == 1
             {
                 values.first().map(|value| &value[..])
+            } else if let Predicate::Terms(terms) = &one.predicate
+                && terms.test == TermTest::Equal
+                && index.is_fixed_by(Lookup::Terms(terms.target, terms.analysis))
+            {
+                terms.operands.first().map(|value| &value[..])
             } else {
                 None
             }
@@ -108,10 +135,9 @@ impl<'a> IndexedCondition<'a> {
                 && !(is_by_key && is_static(index.column))
         });
         let comparisons = command.filter.comparisons();
-        let has_value = |column| only_value(table, command, column).is_some();
-        let composite = indexes
-            .clone()
-            .find(|index| index.serves_together(has_value));
+        let composite = indexes.clone().find(|index| {
+            index.serves_together(|column| only_value(table, index, command, column).is_some())
+        });
         let mut lookups = comparisons
             .iter()
             .map(|one| (one.column, lookup(&one.predicate)));
@@ -167,14 +193,8 @@ impl<'a> IndexedCondition<'a> {
     /// The partitions of a global index that hold the entries of the rows that satisfy it.
     #[must_use]
     pub fn index_partitions(&self, table: &Table) -> Vec<PartitionKey> {
-        if self.index.unique.len() > 1 {
-            let typed = |id| {
-                Some((
-                    &table.column_by_id(id)?.ty,
-                    only_value(table, self.command, id)?,
-                ))
-            };
-            return Vec::from_iter(unique_partition(self.index.columns().filter_map(typed)).ok());
+        if self.index.unique.len() > 1 || self.index.ignores_case() {
+            return Vec::from_iter(unique_term(table, self.index, self.command));
         }
         let values: Vec<Vec<&[u8]>> = match &self.comparison.predicate {
             Predicate::Compare(_, value)
@@ -197,7 +217,7 @@ impl<'a> IndexedCondition<'a> {
         // No row has a value that is not of its type.
         let mut keys = Vec::from_iter(values.iter().filter_map(|values| {
             if self.index.is_unique() {
-                unique_partition(values.iter().map(|value| (&column.ty, *value))).ok()
+                unique_partition(values.iter().map(|value| (column, *value)), false).ok()
             } else {
                 index_partition(&column.ty, self.index.target, values).ok()
             }

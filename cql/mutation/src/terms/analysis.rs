@@ -10,6 +10,8 @@ use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
 use unicode_segmentation::UnicodeSegmentation as _;
 
+use super::case_folding::fold_case;
+
 /// Longer words are skipped, as in Cassandra.
 const WORD_CHARS_MAX: usize = 255;
 
@@ -54,6 +56,7 @@ fn term<'t>(analysis: &Analysis, token: &'t str) -> Option<Cow<'t, str>> {
         Case::Keep => Cow::Borrowed(token),
         Case::Lower => Cow::Owned(token.to_lowercase()),
         Case::Upper => Cow::Owned(token.to_uppercase()),
+        Case::Folded => Cow::Owned(fold_case(token)),
     };
     if analysis.normalizes && !term.is_ascii() {
         term = term.nfc().collect();

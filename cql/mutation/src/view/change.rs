@@ -9,7 +9,7 @@ use crate::mutation::Mutation;
 use crate::row::{Deletion, RowBuf, RowBuilder, RowRef};
 use crate::update::PartitionUpdate;
 
-pub(super) const NOTHING: RowRef<'static> = RowRef::trusted(&[]);
+pub(crate) const NOTHING: RowRef<'static> = RowRef::trusted(&[]);
 
 /// One base row under a write. A deletion of its partition or of a range around it appears as a row deletion.
 #[derive(Clone, Copy)]
@@ -80,7 +80,7 @@ pub(super) fn find<'u>(update: &'u PartitionUpdate, clustering: &[u8]) -> Option
 }
 
 /// A row with the deletion around it as its own.
-pub(super) fn under(row: Option<&RowBuf>, deletion: Option<Deletion>) -> Option<Cow<'_, RowBuf>> {
+pub(crate) fn under(row: Option<&RowBuf>, deletion: Option<Deletion>) -> Option<Cow<'_, RowBuf>> {
     let Some(deletion) = deletion else {
         return row.map(Cow::Borrowed);
     };

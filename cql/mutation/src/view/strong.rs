@@ -216,8 +216,12 @@ impl StrongView {
             {
                 Ok(self.materialized_row(definition, &unchanged(key, row), now)?)
             }
-            ViewKind::Unique { columns, .. } => {
-                let entry = self.entry(columns, &unchanged(key, row), now);
+            ViewKind::Unique {
+                columns,
+                ignores_case,
+                ..
+            } => {
+                let entry = self.entry(columns, *ignores_case, &unchanged(key, row), now);
                 if self.has_expiring_value(row, now) {
                     return Err(ViewRowError::Expiring(entry.ok().flatten().map(Box::new)));
                 }
@@ -281,6 +285,7 @@ impl StrongView {
     fn entry(
         &self,
         columns: &[ColumnId],
+        ignores_case: bool,
         base: &RowChange<'_>,
         now: Seconds,
     ) -> Result<Option<ViewRow>, KeyError> {
@@ -297,7 +302,7 @@ impl StrongView {
                 ColumnId::Clustering(at) => *of_clustering.get(usize::from(at))?,
                 ColumnId::Cell(number) => self.live_cell(base.new, number, now)?.live_value(now)?,
             };
-            Some((&self.base.column_by_id(*id)?.ty, value))
+            Some((self.base.column_by_id(*id)?, value))
         });
         let Some(values) = values.collect::<Option<SmallVec<_, 4>>>() else {
             return Ok(None);
@@ -311,7 +316,7 @@ impl StrongView {
             .liveness(Liveness::non_expiring(UNASSIGNED))
             .take();
         Ok(Some(self.view_row(
-            unique_partition(values)?,
+            unique_partition(values, ignores_case)?,
             entry.encode(&self.view)?.into(),
             row,
         )))

@@ -42,6 +42,10 @@ fn condition() -> impl Strategy<Value = Condition> {
         value().prop_map(ValueTest::Contains),
         value().prop_map(ValueTest::ContainsKey),
     ];
+    let test = (option::weighted(0.2, value()), test).prop_map(|(default, test)| match default {
+        Some(default) => ValueTest::WithDefault(default, Box::new(test)),
+        None => test,
+    });
     let test = prop_oneof![
         1 => Just(RowTest::Exists),
         1 => Just(RowTest::NotExists),
@@ -86,13 +90,15 @@ fn calculation() -> impl Strategy<Value = Calculation> {
         any::<u32>(),
         select(vec![Sign::Plus, Sign::Minus]),
         value(),
+        option::of(value()),
     )
-        .prop_map(|(row, column, ttl, sign, operand)| Calculation {
+        .prop_map(|(row, column, ttl, sign, operand, default)| Calculation {
             row,
             column,
             ttl,
             sign,
             operand,
+            default,
         })
 }
 
@@ -106,6 +112,7 @@ fn without_conditions(writes: &[Write]) -> ConditionalUpdate {
         update: update(writes),
         is_transaction: false,
         returns_rows: false,
+        tests_not_null: false,
     }
 }
 
@@ -121,6 +128,7 @@ fn conditional() -> impl Strategy<Value = ConditionalUpdate> {
             |(writes, conditions, lists, calculations, is_transaction)| ConditionalUpdate {
                 is_transaction,
                 returns_rows: is_transaction && lists.is_empty(),
+                tests_not_null: conditions.len() % 2 == 1,
                 conditions,
                 lists,
                 calculations,

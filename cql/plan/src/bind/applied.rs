@@ -24,6 +24,8 @@ pub struct FailureResult {
     pub(super) statements: Vec<Arc<WritePlan>>,
     pub(super) is_batch: bool,
     pub(super) updates_regular_rows: bool,
+    /// Whether the static row is read for nothing but a test of `NOT NULL`.
+    pub(super) omits_static_row: bool,
 }
 
 /// The rows of a conditional statement that was not applied.
@@ -135,6 +137,7 @@ impl FailureResult {
         let most = tested.len().max(1);
         let mut rows: Vec<ResultRow<'r>> = found.iter().filter(is_shown).take(most).collect();
         if rows.is_empty()
+            && !self.omits_static_row
             && let Some(first) = found.iter().next()
             && first.partition.static_row.is_some_and(has_read_cell)
         {

@@ -17,7 +17,7 @@ use cql_types::{Bound, CqlType, ListIter, MapIter, Seconds, TupleIter, Uuid, Wri
 
 use crate::bind::constraint;
 use crate::error::{DiagnosticCode, PlanError};
-use crate::expr::{BindContext, BindValues, Term, mix};
+use crate::expr::{BindContext, BindValues, NoRow, Term, mix};
 use crate::plan::{Action, ListEnd, Operation};
 
 /// Write time and time to live, which all cells of a statement share.
@@ -139,7 +139,8 @@ impl DeferredChanges {
         statement: u16,
         calculation: Calculation,
     ) -> Result<(), PlanError> {
-        self.reserve(size_of::<Calculation>() + calculation.operand.len())?;
+        let default = calculation.default.as_ref().map_or(0, Bytes::len);
+        self.reserve(size_of::<Calculation>() + calculation.operand.len() + default)?;
         let cell = (calculation.row.clone(), calculation.column);
         // Both would start from the stored value, so one would be lost. A row that IN names twice counts once.
         if self
@@ -241,7 +242,7 @@ impl Operation {
     /// How long the value is that it sets, as far as that is known before it is made.
     pub(crate) fn value_len<V: BindValues + ?Sized>(&self, values: &V) -> usize {
         match &self.action {
-            Action::Set(term) | Action::Calculate(_, term) => term.known_len(values),
+            Action::Set(term) | Action::Calculate(_, term, _) => term.known_len(values),
             // With the length of the elements, the header, the path and its length.
             Action::Increment(_) | Action::Decrement(_) => 4 + 1 + 5 + size_of::<i64>(),
             Action::Add(..)
@@ -335,7 +336,9 @@ impl Operation {
             }
             Action::Increment(term) => self.increment(term, false, values, cells, row),
             Action::Decrement(term) => self.increment(term, true, values, cells, row),
-            Action::Calculate(sign, term) => self.calculate(*sign, term, values, cells, row),
+            Action::Calculate(sign, term, default) => {
+                self.calculate(*sign, (term, default.as_ref()), values, cells, row)
+            }
             Action::Delete => {
                 if self.ty.is_multi_cell() || matches!(self.ty, CqlType::Counter) {
                     row.collection_deletion(self.number, cells.stamp.deletion());
@@ -407,7 +410,7 @@ impl Operation {
     fn calculate<V: BindValues + ?Sized>(
         &self,
         sign: Sign,
-        term: &Term,
+        (term, default): (&Term, Option<&Term>),
         values: &V,
         cells: &Cells<'_>,
         row: &mut RowBuilder,
@@ -423,6 +426,8 @@ impl Operation {
             Bound::Null => return without_result(),
             Bound::Unset => return Ok(()),
         };
+        let default = default.map(|term| term.argument(&NoRow, values, cells.ctx));
+        let default = default.transpose()?.flatten();
         if let Some(deferred) = cells.found.deferred {
             let calculation = Calculation {
                 row: cells.name.clone(),
@@ -430,13 +435,19 @@ impl Operation {
                 ttl: cells.stamp.ttl,
                 sign,
                 operand: Bytes::copy_from_slice(&operand),
+                default: default.as_deref().map(Bytes::copy_from_slice),
             };
             return deferred
                 .borrow_mut()
                 .add_calculation(cells.ctx.statement, calculation);
         }
         let stored = cells.before.and_then(|before| before.cell(self.number));
-        let result = sign.calculate(&self.ty, stored, &operand, cells.ctx.now);
+        let result = sign.calculate(
+            &self.ty,
+            (stored, default.as_deref()),
+            &operand,
+            cells.ctx.now,
+        );
         let Some(result) = result.map_err(|error| PlanError::invalid(error.to_string()))? else {
             return without_result();
         };

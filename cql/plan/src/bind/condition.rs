@@ -87,6 +87,10 @@ pub(super) fn bind_condition(
             nullable(operand)?.ok_or_else(|| null_comparison("CONTAINS KEY"))?,
         ),
     };
+    let test = match term.default.as_ref().map(nullable).transpose()?.flatten() {
+        Some(default) => ValueTest::WithDefault(default, Box::new(test)),
+        None => test,
+    };
     Ok(ColumnCondition {
         column: term.column.number,
         part,

@@ -60,6 +60,7 @@ pub struct ConditionalBinder {
     updates_static_row: bool,
     timeout: Option<Duration>,
     ignores_timestamp: bool,
+    tests_not_null: bool,
     is_logged: bool,
     /// One for each further partition, in the order of the statements.
     others: Vec<Self>,
@@ -258,6 +259,7 @@ impl ConditionalBinder {
             ..PriorCells::default()
         };
         let update = plan.update(values, ctx, &unread)?;
+        self.tests_not_null |= plan.tests_not_null;
         self.bytes += update.encoded_len();
         if self.bytes + self.deferred.borrow().bytes > UPDATE_BYTES_MAX {
             return Err(PlanError::invalid(format!(
@@ -314,21 +316,27 @@ impl ConditionalBinder {
         };
         let read = self.read(&table, key.clone(), now);
         let deferred = self.deferred.into_inner();
+        let mut update = ConditionalUpdate {
+            read,
+            key,
+            conditions: self.conditions,
+            lists: deferred.lists,
+            calculations: deferred
+                .calculations
+                .into_values()
+                .map(|(_, one)| one)
+                .collect(),
+            update: self.update.finish(),
+            is_transaction: false,
+            returns_rows: false,
+            tests_not_null: false,
+        };
+        if self.tests_not_null {
+            self.failure.omits_static_row = update.read.statics == Statics::Skip;
+            update.test_not_null(&table);
+        }
         BoundConditional {
-            update: ConditionalUpdate {
-                read,
-                key,
-                conditions: self.conditions,
-                lists: deferred.lists,
-                calculations: deferred
-                    .calculations
-                    .into_values()
-                    .map(|(_, one)| one)
-                    .collect(),
-                update: self.update.finish(),
-                is_transaction: false,
-                returns_rows: false,
-            },
+            update,
             table,
             failure: self.failure,
             timeout: self.timeout,

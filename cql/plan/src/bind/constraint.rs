@@ -42,7 +42,7 @@ pub fn check_restored_value(
     value: Option<&[u8]>,
 ) -> Result<(), PlanError> {
     let Some(value) = value else {
-        if column.constraints.contains(&Constraint::NotNull) {
+        if column.is_not_null() {
             let verb = "is null, and does not satisfy";
             return Err(violation(column, &Constraint::NotNull, verb));
         }
@@ -62,7 +62,7 @@ pub fn check_restored_value(
 
 /// A calculation with null writes no cell, but the rest of its statement could create the row.
 pub(super) fn check_null_result(column: &Column) -> Result<(), PlanError> {
-    if column.constraints.contains(&Constraint::NotNull) {
+    if column.is_not_null() {
         return Err(violation(
             column,
             &Constraint::NotNull,

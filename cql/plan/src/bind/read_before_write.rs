@@ -100,6 +100,10 @@ impl ReadBeforeWrite {
     /// `UNAUTHORIZED` if it removes by value from a list that it also indexes: whether the index is in bounds would tell
     /// whether the value was there.
     pub fn conceal(&mut self) -> Result<(), PlanError> {
+        // A test of NOT NULL tells no more than a duplicate in a unique index does.
+        if !self.plan.needs_read() {
+            return Ok(());
+        }
         self.disclosure = Disclosure::Limited;
         let operations = || {
             self.plan

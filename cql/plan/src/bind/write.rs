@@ -87,7 +87,7 @@ impl BatchPlan {
         let mut kept = None;
         for (index, statement) in self.statements.iter().enumerate() {
             let ctx = ctx.of_statement(index)?;
-            if statement.lists.is_some() {
+            if statement.depends_on_rows() {
                 out.note_limits(statement, values, &ctx)?;
                 // All statements share the values, so they are kept once.
                 let values = kept.get_or_insert_with(|| OwnedValues::of(values));
@@ -117,7 +117,7 @@ impl WritePlan {
             "a conditional statement is bound as a plain one"
         );
         out.note_limits(self, values, ctx)?;
-        if self.lists.is_some() {
+        if self.depends_on_rows() {
             out.read_before_writes
                 .push(ReadBeforeWrite::new(self, OwnedValues::of(values), ctx)?);
             return Ok(());

@@ -1,7 +1,7 @@
 //! What the indexes of a table mean for a SELECT: text is compared as they analyze it, and what they serve needs no ALLOW FILTERING.
 
 use cql_schema::{
-    Column, ColumnId, Index, IndexClass, IndexTarget, Lookup, SasiMode, Table, Tokenizer,
+    Analysis, Column, ColumnId, Index, IndexClass, IndexTarget, Lookup, SasiMode, Table, Tokenizer,
     choose_index,
 };
 use cql_syntax::{ComparisonOperator, Span};
@@ -25,16 +25,34 @@ pub(crate) fn use_indexes(
             .filters
             .extend(indexed_clustering(restrictions, table, span));
     }
+    let folded = folded_columns(restrictions, table);
     for filter in &mut restrictions.filters {
+        let unique = folded.iter().find(|(id, _)| *id == filter.column.id());
         if let Some(test) = analyzed(
             filter,
             table,
-            &restrictions.excluded_indexes,
+            (
+                &restrictions.excluded_indexes,
+                unique.map(|(_, analysis)| *analysis),
+            ),
             allows_filtering,
         ) {
             filter.test = test;
         }
     }
+}
+
+/// The columns whose case a unique index ignores, if the read has one value for each column of that index.
+fn folded_columns(restrictions: &Restrictions, table: &Table) -> Vec<(ColumnId, Analysis)> {
+    let mut folded = Vec::new();
+    for index in restrictions.indexes(table).filter(|one| one.ignores_case()) {
+        let columns = || index.columns().filter_map(|id| table.column_by_id(id));
+        if columns().all(|column| restrictions.is_fixed(column)) {
+            let texts = columns().filter(|column| column.can_ignore_case());
+            folded.extend(texts.map(|column| (column.id(), index.analysis)));
+        }
+    }
+    folded
 }
 
 /// The restrictions of indexed clustering columns as filters too, since an index is chosen by the filter.
@@ -77,14 +95,14 @@ fn indexed_clustering(restrictions: &Restrictions, table: &Table, span: Span) ->
         .collect()
 }
 
-/// The test of a filter on text, as an index of its column defines it.
+/// The test of a filter on text, as an index of its column defines it. `unique` is the analysis of a unique index that finds the row.
 fn analyzed(
     filter: &FilterTerm,
     table: &Table,
-    excluded: &[u32],
+    (excluded, unique): (&[u32], Option<Analysis>),
     allows_filtering: bool,
 ) -> Option<FilterTest> {
-    let mut indexes = table
+    let indexes = table
         .indexes()
         .iter()
         .filter(|index| index.column == filter.column.id() && !excluded.contains(&index.number));
@@ -122,20 +140,19 @@ fn analyzed(
         FilterTest::ContainsKey(term) => (IndexTarget::Keys, term),
         _ => return None,
     };
+    let others = indexes.filter(|index| index.target == target && !index.is_unique());
     // As in Cassandra, a plain index wins over an analyzing one, and `=` never means "has this word".
-    if indexes.clone().any(|index| {
-        index.target == target && index.class == IndexClass::Plain && !index.is_unique()
-    }) {
+    if unique.is_none() && others.clone().any(|index| index.class == IndexClass::Plain) {
         return None;
     }
-    let index = indexes.find(|index| {
-        index.target == target
-            && !index.analysis.is_identity()
-            && index.analysis.tokenizer == Tokenizer::None
+    // What a unique index takes for one value must be one value in its lookups too, whatever other indexes there are.
+    let analysis = unique.or_else(|| {
+        let mut all = others.map(|index| index.analysis);
+        all.find(|one| !one.is_identity() && one.tokenizer == Tokenizer::None)
     })?;
     Some(FilterTest::Terms(TermsTest {
         target,
-        analysis: index.analysis,
+        analysis,
         like: None,
         operand: operand.clone(),
     }))
@@ -206,15 +223,31 @@ fn composite_index<'t>(restrictions: &'t Restrictions, table: &'t Table) -> Opti
     if is_by_key && !restrictions.names_one_partition() {
         return None;
     }
-    let has_value = |id| {
-        is_by_key && matches!(id, ColumnId::PartitionKey(_))
-            || conditions(restrictions, table).any(|(column, lookup)| {
-                column.id() == id && lookup == Some(Lookup::Equal(IndexTarget::Whole))
-            })
-    };
     restrictions
         .indexes(table)
-        .find(|index| index.serves_together(has_value))
+        .find(|index| index.serves_together(|id| is_fixed(restrictions, table, index, id)))
+}
+
+/// Whether a read has one value for a column of a unique index.
+fn is_fixed(restrictions: &Restrictions, table: &Table, index: &Index, id: ColumnId) -> bool {
+    restrictions.names_one_partition() && matches!(id, ColumnId::PartitionKey(_))
+        || conditions(restrictions, table).any(|(column, lookup)| {
+            column.id() == id && lookup.is_some_and(|lookup| index.is_fixed_by(lookup))
+        })
+}
+
+/// The unique index that finds the only row of a read. A partition that has only static cells has no entry.
+pub(super) fn unique_index<'t>(
+    restrictions: &'t Restrictions,
+    table: &'t Table,
+) -> Option<&'t Index> {
+    let is_single = |index: &&Index| {
+        matches!(
+            index.unique[..],
+            [ColumnId::Cell(_) | ColumnId::Clustering(_)]
+        ) && is_fixed(restrictions, table, index, index.column)
+    };
+    composite_index(restrictions, table).or_else(|| restrictions.indexes(table).find(is_single))
 }
 
 /// Whether indexes find the rows without reading many others: one serves the only condition, or those that can be intersected

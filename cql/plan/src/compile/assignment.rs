@@ -5,7 +5,9 @@ use std::sync::Arc;
 use cql_mutation::Sign;
 use cql_schema::{Column, ColumnKind, Table};
 use cql_syntax::Span;
-use cql_syntax::{ArithmeticOp, AssignmentOp, Expr, ExprKind, QualifiedName, Target as AstTarget};
+use cql_syntax::{
+    ArithmeticOp, Assignment, AssignmentOp, Expr, ExprKind, QualifiedName, Target as AstTarget,
+};
 use cql_types::CqlType;
 
 use crate::compile::resolve::column;
@@ -38,17 +40,34 @@ pub(crate) fn assigned<'t>(table: &'t Table, target: &AstTarget) -> Result<&'t C
 /// Compiles the right side of an assignment. `is_atomic` says whether Paxos or Raft orders the statement.
 pub(crate) fn assignment_action(
     column: &Column,
-    target: &AstTarget,
-    op: AssignmentOp,
+    assignment: &Assignment,
     variables: &mut Variables,
-    value: &Expr,
     is_atomic: bool,
 ) -> Result<Action, PlanError> {
+    let Assignment {
+        target,
+        op,
+        value,
+        default,
+        ..
+    } = assignment;
+    let op = *op;
+    if let Some(default) = default
+        && (column.ty == CqlType::Counter || calculation(column, op).is_none())
+    {
+        return Err(needless_default(column).at(default.span));
+    }
     if let (AstTarget::Column(name), CqlType::Counter) = (target, &column.ty) {
         return counter_action(column, name.span, op, value, variables);
     }
     if let (AstTarget::Column(name), Some(operator)) = (target, calculation(column, op)) {
-        return calculation_action((column, name.span), operator, value, variables, is_atomic);
+        return calculation_action(
+            (column, name.span),
+            operator,
+            assignment,
+            variables,
+            is_atomic,
+        );
     }
     match (target, op) {
         (AstTarget::Column(_), AssignmentOp::Set) => {
@@ -184,7 +203,7 @@ fn list_key(
 fn calculation_action(
     (column, span): (&Column, Span),
     operator: ArithmeticOp,
-    value: &Expr,
+    Assignment { value, default, .. }: &Assignment,
     variables: &mut Variables,
     is_atomic: bool,
 ) -> Result<Action, PlanError> {
@@ -214,7 +233,19 @@ fn calculation_action(
     } else {
         Sign::Plus
     };
-    Term::compile(value, receiver(column), variables).map(|term| Action::Calculate(sign, term))
+    variables.calls_coalesce |= default.is_some();
+    let mut compile = |expr| Term::compile(expr, receiver(column), variables);
+    let default = default.as_ref().map(&mut compile).transpose()?;
+    Ok(Action::Calculate(sign, compile(value)?, default))
+}
+
+fn needless_default(column: &Column) -> PlanError {
+    let error = invalid_operation(column, "coalesce");
+    if column.ty == CqlType::Counter || column.ty.is_multi_cell() {
+        error.help("leave coalesce out; a counter starts at 0, and a collection without elements")
+    } else {
+        error.help("read the row with LET in a transaction, and calculate with the reference")
+    }
 }
 
 /// The operator of `+=` or `-=`, if the column is a number or a text that has it.

@@ -42,6 +42,7 @@ fn term(
 ) -> Result<ConditionTerm, PlanError> {
     let span = relation.span;
     let (Left::Column(name)
+    | Left::Coalesce { column: name, .. }
     | Left::Element { column: name, .. }
     | Left::Field { column: name, .. }) = &relation.left
     else {
@@ -64,6 +65,18 @@ fn term(
             span: error.span.or(Some(span)),
             ..error
         })?;
+    let mut default = None;
+    if let Left::Coalesce { default: expr, .. } = &relation.left {
+        if ty.is_multi_cell() {
+            return Err(PlanError::invalid(format!(
+                "A condition cannot coalesce {name}, which is not frozen"
+            ))
+            .at(span)
+            .help("test the column itself; without elements it equals null"));
+        }
+        variables.calls_coalesce = true;
+        default = Some(compile_part(expr, &name, ty, variables)?);
+    }
     let test = test(
         relation,
         Receiver { name: &name, ty },
@@ -73,6 +86,7 @@ fn term(
     Ok(ConditionTerm {
         column: column.clone(),
         part,
+        default,
         test,
         span,
     })
@@ -120,9 +134,14 @@ fn operand<'c>(
             "Column {} of type {ty} has no fields",
             column.name
         ))),
-        (Left::Column(_) | Left::Columns(_) | Left::Token(_) | Left::Index(_), ty) => {
-            Ok((None, column.name.to_string(), ty))
-        }
+        (
+            Left::Column(_)
+            | Left::Coalesce { .. }
+            | Left::Columns(_)
+            | Left::Token(_)
+            | Left::Index(_),
+            ty,
+        ) => Ok((None, column.name.to_string(), ty)),
     }
 }
 

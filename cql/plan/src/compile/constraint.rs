@@ -241,31 +241,49 @@ fn conflict(one: &Constraint, alike: &[&Constraint], ty: &CqlType) -> Option<&'s
     (!fits).then_some("are contradictory or redundant")
 }
 
-/// An INSERT or UPDATE must name each NOT NULL column, since it may create the row; a DELETE must name none.
-pub(super) fn check_not_null(
+/// Whether the rows that result from an INSERT or UPDATE must be tested, because it leaves out a NOT NULL column.
+///
+/// # Errors
+/// Only a Raft log can order that test with other writes. In any other table, the statement must name each such column, since
+/// it may create the row.
+pub(super) fn tests_not_null(
     table: &Table,
     operations: &[Operation],
-    is_delete: bool,
+    span: Span,
+) -> Result<bool, PlanError> {
+    if !table.has_constraints() {
+        return Ok(false);
+    }
+    let left_out = table.columns().iter().find(|column| {
+        column.is_not_null() && operations.iter().all(|one| one.number != column.number)
+    });
+    let Some(first) = left_out else {
+        return Ok(false);
+    };
+    if table.is_strongly_consistent && !table.is_counter() {
+        return Ok(true);
+    }
+    Err(invalid(
+        format!(
+            "Column '{}' has to be specified as part of this query.",
+            first.name
+        ),
+        span,
+    )
+    .help("every INSERT and UPDATE must set all NOT NULL columns"))
+}
+
+/// A DELETE must name no NOT NULL column.
+pub(super) fn check_deleted(
+    table: &Table,
+    operations: &[Operation],
     span: Span,
 ) -> Result<(), PlanError> {
-    if !table.has_constraints() {
-        return Ok(());
-    }
-    let wrong = table.columns().iter().find(|column| {
-        column.constraints.contains(&Constraint::NotNull)
-            && operations.iter().any(|one| one.number == column.number) == is_delete
+    let deleted = table.columns().iter().find(|column| {
+        column.is_not_null() && operations.iter().any(|one| one.number == column.number)
     });
-    match wrong.map(|column| &column.name) {
-        None => Ok(()),
-        Some(name) if is_delete => Err(invalid(
-            format!("Column '{name}' can not be set to null."),
-            span,
-        )
-        .help("it is NOT NULL; delete the whole row")),
-        Some(name) => Err(invalid(
-            format!("Column '{name}' has to be specified as part of this query."),
-            span,
-        )
-        .help("every INSERT and UPDATE must set all NOT NULL columns")),
-    }
+    deleted.map_or(Ok(()), |column| {
+        let message = format!("Column '{}' can not be set to null.", column.name);
+        Err(invalid(message, span).help("it is NOT NULL; delete the whole row"))
+    })
 }

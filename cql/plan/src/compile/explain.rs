@@ -15,6 +15,7 @@ use crate::plan::{
 
 const FULL_SCAN: &str = "partitions: all (full scan)";
 const FILTER: &str = "filter:";
+const NOT_NULL: &str = "NOT NULL: the columns that it leaves out are read and tested";
 
 /// What EXPLAIN would say of a plan. It holds names, but no values.
 #[derive(Debug)]
@@ -154,15 +155,16 @@ fn transaction(plan: &TransactionPlan) -> Vec<String> {
     if let Some(select) = plan.select() {
         add("select".to_owned(), rows_read(select));
     }
-    let title = if plan.conditions.is_empty() {
-        "write"
-    } else {
-        "write, if the conditions hold"
-    };
-    for write in plan.writes() {
-        let mut part = rows_written(write);
+    for write in &plan.writes {
+        let title = match plan.branches.as_slice() {
+            [only] if only.is_empty() => "write".to_owned(),
+            [_] => "write, if the conditions hold".to_owned(),
+            _ => format!("write, if branch {} is taken", write.branch + 1),
+        };
+        let (write, mut part) = (&write.plan, rows_written(&write.plan));
         part.extend(write.needs_read().then(|| read_before_write(write)));
-        add(title.to_owned(), part);
+        part.extend(write.tests_not_null.then(|| NOT_NULL.to_owned()));
+        add(title, part);
     }
     lines
 }
@@ -357,7 +359,7 @@ fn write(plan: &WritePlan, is_atomic_group: bool) -> Vec<String> {
     }
     if table.is_strongly_consistent {
         let reads = plan.conditions.is_some()
-            || plan.lists.is_some()
+            || plan.depends_on_rows()
             || table.is_counter()
             || reads_images(plan);
         let first = if reads {
@@ -370,6 +372,7 @@ fn write(plan: &WritePlan, is_atomic_group: bool) -> Vec<String> {
         } else {
             format!("strongly consistent: {first}one Raft round for each partition, at any consistency level")
         });
+        lines.extend(plan.tests_not_null.then(|| NOT_NULL.to_owned()));
         lines.extend(strong_views(plan));
         return lines;
     }

@@ -12,7 +12,7 @@ use cql_types::{CqlType, quoted};
 
 use crate::compile::assignment::{assigned, assignment_action, delete_action, receiver};
 use crate::compile::condition::{check_conditional, conditions};
-use crate::compile::constraint::check_not_null;
+use crate::compile::constraint::{check_deleted, tests_not_null};
 use crate::compile::counter::{BatchContents, check_counter, insert_into_counter_table};
 use crate::compile::list::lists_read;
 use crate::compile::relation::Filtering;
@@ -179,7 +179,7 @@ fn inserted_row(
         Target::Insert => whole_clustering(clustering, table, span)?,
         _ => Vec::new(),
     };
-    check_not_null(table, &operations, false, span)?;
+    let tests_not_null = tests_not_null(table, &operations, span)?;
     let (static_operations, operations) = by_number(operations);
     Ok(WritePlan {
         table: Arc::clone(table),
@@ -192,6 +192,7 @@ fn inserted_row(
         static_operations,
         operations,
         lists: None,
+        tests_not_null,
         json: None,
         timestamp: None,
         timeout: None,
@@ -299,10 +300,8 @@ pub(crate) fn update(
         let column = assigned(table, &assignment.target)?;
         let action = assignment_action(
             column,
-            &assignment.target,
-            assignment.op,
+            assignment,
             variables,
-            &assignment.value,
             conditions.is_some() || table.is_strongly_consistent,
         )?;
         // What sets the whole column goes with nothing else, and a field is set once.
@@ -348,7 +347,7 @@ pub(crate) fn update(
         }
         require_clustering(&restrictions.clustering, table, update.table.span())?;
     }
-    check_not_null(table, &operations, false, update.table.span())?;
+    let tests_not_null = tests_not_null(table, &operations, update.table.span())?;
     let lists = lists_read(&operations, update.table.span())?;
     let (static_operations, operations) = by_number(operations);
     let plan = WritePlan {
@@ -359,6 +358,7 @@ pub(crate) fn update(
         static_operations,
         operations,
         lists,
+        tests_not_null,
         json: None,
         timestamp: using.timestamp,
         timeout: using.timeout,
@@ -431,7 +431,7 @@ pub(crate) fn delete(
             Target::Cells
         }
     };
-    check_not_null(table, &operations, true, span)?;
+    check_deleted(table, &operations, span)?;
     let lists = lists_read(&operations, span)?;
     let (static_operations, operations) = by_number(operations);
     let plan = WritePlan {
@@ -442,6 +442,7 @@ pub(crate) fn delete(
         static_operations,
         operations,
         lists,
+        tests_not_null: false,
         json: None,
         timestamp: using.timestamp,
         timeout: using.timeout,

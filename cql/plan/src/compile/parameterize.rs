@@ -25,7 +25,7 @@ use crate::plan::{Prepared, PreparedKind};
 /// as that of the other text, or fails with the same message. The span of such an error is wrong
 /// for the other text.
 ///
-/// Returns `None` for any other statement, for one with markers, and for a write that reads a list,
+/// Returns `None` for any other statement, for one with markers, and for a write that reads its rows,
 /// whose errors need their spans after it was bound. The same holds for user-defined functions in terms.
 #[must_use]
 pub fn prepare_parameterized(
@@ -56,7 +56,7 @@ pub fn prepare_parameterized(
         .functions
         .as_ref()
         .is_some_and(|functions| functions.precede_binding());
-    if has_calls || reads_lists(&prepared.kind) {
+    if has_calls || reads_rows(&prepared.kind) {
         return None;
     }
     let mut types = vec![None; literals.len()];
@@ -72,10 +72,10 @@ pub fn prepare_parameterized(
     Some((prepared, LiteralTypes(types.into_boxed_slice())))
 }
 
-fn reads_lists(kind: &PreparedKind) -> bool {
-    matches!(kind, PreparedKind::Write(plan) if plan.lists.is_some())
+fn reads_rows(kind: &PreparedKind) -> bool {
+    matches!(kind, PreparedKind::Write(plan) if plan.depends_on_rows())
         || matches!(kind, PreparedKind::Batch(batch)
-            if batch.statements.iter().any(|plan| plan.lists.is_some()))
+            if batch.statements.iter().any(|plan| plan.depends_on_rows()))
 }
 
 /// Collects the literals of a statement that mean the same as a marker with their value.
@@ -108,13 +108,15 @@ impl<'s> Operands<'s> {
         if let Some(TransactionSelect::Rows(select)) = &mut transaction.select {
             self.select(select);
         }
-        for condition in &mut transaction.conditions {
-            if let TransactionTest::Compare(_, right) = &mut condition.test {
-                self.term(&mut condition.left);
-                self.term(right);
+        for branch in &mut transaction.branches {
+            for condition in &mut branch.conditions {
+                if let TransactionTest::Compare(_, right) = &mut condition.test {
+                    self.term(&mut condition.left);
+                    self.term(right);
+                }
             }
+            self.writes(&mut branch.writes);
         }
-        self.writes(&mut transaction.writes);
     }
 
     fn writes(&mut self, statements: &'s mut [BatchStatement]) {
@@ -159,6 +161,7 @@ impl<'s> Operands<'s> {
         self.using(&mut update.using);
         for assignment in &mut update.assignments {
             self.target(&mut assignment.target);
+            self.terms(assignment.default.as_mut_slice());
             self.term(&mut assignment.value);
         }
         self.relations(&mut update.relations);
@@ -198,8 +201,8 @@ impl<'s> Operands<'s> {
         for Relation { left, test, .. } in relations {
             // In `(a) = 1` the literal is the value of `a`, but a marker would be a tuple.
             let takes_tuples = matches!(left, Left::Columns(_));
-            if let Left::Element { key, .. } = left {
-                self.term(key);
+            if let Left::Element { key: term, .. } | Left::Coalesce { default: term, .. } = left {
+                self.term(term);
             }
             let operands: Vec<&'s mut Expr> = match test {
                 Test::Compare(_, value)

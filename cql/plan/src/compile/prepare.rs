@@ -83,6 +83,7 @@ pub(super) fn prepare_with_markers(
         Arc::new(functions)
     });
     let native_calls = std::mem::take(&mut variables.native_calls);
+    let calls_coalesce = variables.calls_coalesce;
     let (variables, pk_indexes) = variables.finish()?;
     let markers = variables.iter().map(|variable| &variable.ty);
     let results = columns.iter().flat_map(|columns| columns.iter());
@@ -99,6 +100,7 @@ pub(super) fn prepare_with_markers(
         columns,
         functions,
         native_calls,
+        calls_coalesce,
         tables: tables(&kind, schema),
         kind,
     })

@@ -17,6 +17,9 @@ use crate::expr::{
 };
 use crate::plan::{ReferenceTest, ResultColumn, Selected};
 
+/// The column of a result that has the number of the branch that was taken.
+const BRANCH: &str = "[branch]";
+
 pub(super) fn condition(
     condition: &TransactionCondition,
     variables: &mut Variables,
@@ -93,16 +96,18 @@ fn comparable(
     Ok((ty, operands.map(|operand| operand.term)))
 }
 
-/// A column of the result. `[applied]` belongs to `first_table`.
+/// A column of the result. `[applied]` and `[branch]` belong to `first_table`.
 pub(super) fn selected(
     Selector { expr, alias }: &Selector,
     lets: &[Let],
     first_table: &Arc<Table>,
     variables: &mut Variables,
 ) -> Result<(Selected, ResultColumn), PlanError> {
-    let (table, selected, ty) = if matches!(expr.kind, ExprKind::List(_)) && label(expr) == APPLIED
-    {
+    let is_named = |name| matches!(expr.kind, ExprKind::List(_)) && label(expr) == name;
+    let (table, selected, ty) = if is_named(APPLIED) {
         (Arc::clone(first_table), Selected::Applied, CqlType::Boolean)
+    } else if is_named(BRANCH) {
+        (Arc::clone(first_table), Selected::Branch, CqlType::Int)
     } else {
         let (table, Typed { term, ty }) = typed(expr, variables)?;
         (table, Selected::Value(term), ty)

@@ -125,6 +125,7 @@ impl Compiler<'_, '_> {
             }
             Left::Element { column, key } => self.element(column, key, relation),
             Left::Field { column, field } => self.field(column, field, relation),
+            Left::Coalesce { .. } => unreachable!("the parser takes coalesce only in conditions"),
             Left::Index(_) => Err(PlanError::unsupported(
                 "this kind of restriction",
                 relation.span,

@@ -166,6 +166,7 @@ pub(super) fn plan(
         .filter(|by| by.function.is_some());
     let plan = ReadPlan {
         masked: None,
+        unique_index: None,
         fragments_of: None,
         feed: None,
         restricted_masks: restrictions

@@ -10,7 +10,7 @@ use cql_syntax::{
 
 use crate::compile::resolve::Scope;
 use crate::compile::selector::Masks;
-use crate::compile::{modify, reference, select};
+use crate::compile::{access, modify, reference, select};
 use crate::error::{PlanError, PlanErrorKind};
 use crate::expr::{Clause, NamedRow, Term, Variables, user_mask};
 use crate::plan::{
@@ -18,7 +18,7 @@ use crate::plan::{
     TransactionPlan, TransactionResult, TransactionWrite,
 };
 
-/// The most `LET`s and writes. Each may need a read of its own.
+/// The most `LET`s and writes, and the most branches. Each may need a read of its own.
 const STATEMENTS_MAX: usize = 1_024;
 
 /// The columns of a result; `None` without a SELECT.
@@ -29,13 +29,18 @@ pub(super) fn transaction(
     scope: &Scope<'_>,
     variables: &mut Variables,
 ) -> Result<(TransactionPlan, Columns), PlanError> {
-    if transaction.select.is_none() && transaction.writes.is_empty() {
+    if transaction.select.is_none() && transaction.writes().next().is_none() {
         return Err(is_empty());
     }
-    let rows: usize = transaction.writes.iter().map(row_count).sum();
+    let rows: usize = transaction.writes().map(row_count).sum();
     if transaction.lets.len() + rows > STATEMENTS_MAX {
         return Err(TransactionPlan::too_large(format!(
             "have at most {STATEMENTS_MAX} LETs and writes"
+        )));
+    }
+    if transaction.branches.len() > STATEMENTS_MAX {
+        return Err(TransactionPlan::too_large(format!(
+            "have at most {STATEMENTS_MAX} branches"
         )));
     }
     let reads = transaction
@@ -46,20 +51,22 @@ pub(super) fn transaction(
     let (result, columns) = result(transaction, scope, variables)?;
     // As in Cassandra, drivers route by the key of the SELECT, or else of the first write.
     let mut key = matches!(result, TransactionResult::Rows(_)).then(|| variables.key());
-    variables.references().clause = Clause::Condition;
-    let conditions = transaction
-        .conditions
-        .iter()
-        .map(|one| reference::condition(one, variables));
-    let conditions = conditions.collect::<Result<_, _>>()?;
-    variables.references().clause = Clause::Write;
-    let mut writes = Vec::with_capacity(rows);
-    for statement in &transaction.writes {
-        let first = write(statement, scope, variables)?;
-        key.get_or_insert_with(|| variables.key());
-        let more = more_rows(statement, &first, variables)?;
-        writes.push(first);
-        writes.extend(more);
+    let (mut branches, mut writes) = (Vec::new(), Vec::with_capacity(rows));
+    for (index, branch) in transaction.branches.iter().enumerate() {
+        variables.references().clause = Clause::Condition(index);
+        let conditions = branch
+            .conditions
+            .iter()
+            .map(|one| reference::condition(one, variables));
+        branches.push(conditions.collect::<Result<_, _>>()?);
+        variables.references().clause = Clause::Write(index);
+        for statement in &branch.writes {
+            let first = write(statement, index, scope, variables)?;
+            key.get_or_insert_with(|| variables.key());
+            let more = more_rows(statement, &first, variables)?;
+            writes.push(first);
+            writes.extend(more);
+        }
     }
     variables.route_by(key.unwrap_or_default());
     let mut rows = std::mem::take(&mut variables.references().rows);
@@ -79,7 +86,7 @@ pub(super) fn transaction(
         TransactionPlan {
             lets,
             result,
-            conditions,
+            branches,
             writes,
             calls: std::mem::take(&mut variables.references().calls),
         },
@@ -126,6 +133,13 @@ fn check_source(select: &Select) -> Result<(), PlanError> {
         .help("run this SELECT by itself"))
 }
 
+/// Has a read find its row by a unique index, if one serves it.
+fn use_unique_index(plan: &mut ReadPlan, scope: &Scope<'_>) {
+    let index = access::unique_index(&plan.restrictions, &plan.table);
+    let table = index.and_then(|index| scope.schema.table_by_id(index.table?));
+    plan.unique_index = table.cloned();
+}
+
 fn check_read(select: &Select, plan: &ReadPlan) -> Result<(), PlanError> {
     let (what, help) = if plan.is_aggregate() {
         ("have aggregates or GROUP BY", "run this SELECT by itself")
@@ -134,10 +148,10 @@ fn check_read(select: &Select, plan: &ReadPlan) -> Result<(), PlanError> {
             "have ORDER BY",
             "its rows come in the clustering order of the table",
         )
-    } else if !plan.restrictions.names_partitions() {
+    } else if !plan.restrictions.names_partitions() && plan.unique_index.is_none() {
         (
             "scan a table or use an index",
-            "restrict the whole partition key",
+            "restrict the whole partition key, or each column of a unique index to one value",
         )
     } else if plan.restrictions.has_partition_in() && plan.limit.is_some() {
         (
@@ -184,12 +198,15 @@ fn named_row(
         );
     }
     let table = table(&select.from, scope)?;
-    let (plan, _) = select::plan(select, scope.table(&select.from)?, variables, Masks::Ignore)?;
-    check_read(select, &plan)?;
+    let (mut plan, _) = select::plan(select, scope.table(&select.from)?, variables, Masks::Ignore)?;
     let may_be_one = match &plan.limit {
         Some(Term::Constant(limit)) => **limit == 1_i32.to_be_bytes(),
         limit => limit.is_some(),
     };
+    if !plan.restrictions.names_partitions() || LetPlan::needs_limit(&plan) && !may_be_one {
+        use_unique_index(&mut plan, scope);
+    }
+    check_read(select, &plan)?;
     if LetPlan::needs_limit(&plan) && !may_be_one {
         return Err(LetPlan::several_rows().at(name.span));
     }
@@ -247,7 +264,10 @@ fn result(
         Some(TransactionSelect::Rows(select)) => {
             check_source(select)?;
             variables.begin_key(table(&select.from, scope)?);
-            let (plan, columns) = select::select(select, scope, variables)?;
+            let (mut plan, columns) = select::select(select, scope, variables)?;
+            if !plan.restrictions.names_partitions() {
+                use_unique_index(&mut plan, scope);
+            }
             check_read(select, &plan)?;
             Ok((TransactionResult::Rows(Box::new(plan)), Some(columns)))
         }
@@ -256,7 +276,7 @@ fn result(
             let mut tables = lets
                 .iter()
                 .map(|row| &row.select.from)
-                .chain(transaction.writes.iter().map(written_table));
+                .chain(transaction.writes().map(written_table));
             let first = table(tables.next().ok_or_else(is_empty)?, scope)?;
             let selected = selectors
                 .iter()
@@ -298,6 +318,7 @@ fn more_rows(
             let has_references = inserts_references(columns, &row.node, &plan.table)?;
             writes.push(TransactionWrite {
                 plan,
+                branch: first.branch,
                 has_references,
                 span: row.span,
             });
@@ -308,6 +329,7 @@ fn more_rows(
 
 fn write(
     statement: &BatchStatement,
+    branch: usize,
     scope: &Scope<'_>,
     variables: &mut Variables,
 ) -> Result<TransactionWrite, PlanError> {
@@ -325,7 +347,9 @@ fn write(
         ),
         BatchStatementKind::Update(update) => (
             modify::update(update, scope, variables)?,
-            update.assignments.iter().any(|one| one.value.has_column()),
+            update.assignments.iter().any(|one| {
+                one.value.has_column() || one.default.as_ref().is_some_and(Expr::has_column)
+            }),
         ),
         BatchStatementKind::Delete(delete) => (modify::delete(delete, scope, variables)?, false),
     };
@@ -338,6 +362,7 @@ fn write(
     }
     Ok(TransactionWrite {
         plan,
+        branch,
         has_references,
         span: statement.span,
     })

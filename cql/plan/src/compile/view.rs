@@ -110,6 +110,7 @@ fn restricted_columns<'r>(relation: &'r Relation, base: &Table) -> Result<&'r [N
     }
     let names = match &relation.left {
         Left::Column(name)
+        | Left::Coalesce { column: name, .. }
         | Left::Element { column: name, .. }
         | Left::Field { column: name, .. } => std::slice::from_ref(name),
         Left::Columns(names) => names,

@@ -51,7 +51,7 @@ impl<N: Names> Compiler<'_, N> {
         }
     }
 
-    fn operand(
+    pub(super) fn operand(
         &mut self,
         expr: &Expr,
         wanted: Option<&CqlType>,
@@ -63,6 +63,12 @@ impl<N: Names> Compiler<'_, N> {
                 None => unreachable!("one item"),
             },
             ExprKind::Binary { .. } | ExprKind::Negate(_) => self.arithmetic(expr, wanted),
+            ExprKind::Call {
+                function,
+                arguments,
+            } if self.means_coalesce(function) => {
+                self.function_call(function, arguments, wanted, expr.span)
+            }
             _ if !is_open(expr) => self.typed_for(expr, name),
             _ => {
                 let Some(ty) = wanted.filter(|ty| is_coercible(expr, ty)).cloned() else {

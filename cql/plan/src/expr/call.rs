@@ -24,6 +24,14 @@ pub(crate) trait Arguments<C> {
 
     fn with_own_type(&mut self, expr: &Expr, name: &str) -> Result<Typed<C>, PlanError>;
 
+    /// Compiles an expression with a type of its own, whose constants and markers become what is `wanted`, if they can.
+    fn as_operand(
+        &mut self,
+        expr: &Expr,
+        wanted: Option<&CqlType>,
+        name: &str,
+    ) -> Result<Typed<C>, PlanError>;
+
     fn with_type(&mut self, expr: &Expr, to: Receiver<'_>) -> Result<Term<C>, PlanError>;
 }
 

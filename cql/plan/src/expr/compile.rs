@@ -10,6 +10,7 @@ use cql_types::{CqlType, UdtType, parse_type};
 
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::call::{self, Arguments, Resolved};
+use crate::expr::coalesce;
 use crate::expr::constant::{constant, default_type, is_open, without_parentheses};
 use crate::expr::functions::{CAST, ELEMENT, FIELD, TO_JSON, can_cast};
 use crate::expr::label::{label, reference_name};
@@ -415,13 +416,22 @@ impl<N: Names> Compiler<'_, N> {
         keyspace.functions_named(text).next().is_some()
     }
 
-    fn function_call(
+    /// A user's function of that name hides the native one altogether, so its calls keep the meaning that they have always had.
+    pub(super) fn means_coalesce(&mut self, name: &QualifiedName) -> bool {
+        coalesce::is_coalesce(name) && self.variables.defining_keyspace(name).is_none()
+    }
+
+    pub(super) fn function_call(
         &mut self,
         name: &QualifiedName,
         arguments: &[Expr],
         wanted: Option<&CqlType>,
         span: Span,
     ) -> Result<Typed<N::Column>, PlanError> {
+        if self.means_coalesce(name) {
+            let typed = coalesce::compile(self, arguments, wanted, span);
+            return typed.with_code(DiagnosticCode::Function);
+        }
         let typed =
             call::resolve(self, name, arguments, wanted, span).and_then(
                 |resolved| match resolved {
@@ -581,6 +591,15 @@ impl<N: Names> Arguments<N::Column> for Compiler<'_, N> {
 
     fn with_own_type(&mut self, expr: &Expr, name: &str) -> Result<Typed<N::Column>, PlanError> {
         self.typed_for(expr, name)
+    }
+
+    fn as_operand(
+        &mut self,
+        expr: &Expr,
+        wanted: Option<&CqlType>,
+        name: &str,
+    ) -> Result<Typed<N::Column>, PlanError> {
+        self.operand(expr, wanted, name)
     }
 
     fn with_type(&mut self, expr: &Expr, to: Receiver<'_>) -> Result<Term<N::Column>, PlanError> {

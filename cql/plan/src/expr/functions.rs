@@ -9,6 +9,7 @@
 
 mod big_math;
 mod blob;
+mod coalesce;
 mod collection;
 mod convert;
 mod format;
@@ -22,9 +23,10 @@ mod text;
 mod time;
 mod vector;
 
+pub(crate) use coalesce::{COALESCE, may_be_empty};
 pub(crate) use collection::{GREATEST, LIST};
 pub(crate) use convert::{CAST, can_cast};
-pub(crate) use function::{Function, Invocation, ParameterType, ReturnType};
+pub(crate) use function::{Function, Invocation, Nulls, ParameterType, ReturnType};
 pub(crate) use ids::mix;
 pub(crate) use operator::{operator, result_of};
 pub(crate) use part::{

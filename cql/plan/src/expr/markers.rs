@@ -71,6 +71,7 @@ pub(crate) struct Variables {
     pub(crate) functions: UserFunctions,
     pub(crate) native_calls: NativeCalls,
     pub(crate) labels: Labels,
+    pub(crate) calls_coalesce: bool,
 }
 
 impl Variables {
@@ -86,6 +87,7 @@ impl Variables {
             functions: UserFunctions::default(),
             native_calls: NativeCalls::default(),
             labels: Labels::default(),
+            calls_coalesce: false,
         }
     }
 

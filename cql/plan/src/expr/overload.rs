@@ -192,7 +192,8 @@ fn rows(name: &QualifiedName) -> impl Iterator<Item = &'static Function> {
 
 fn unknown(name: &QualifiedName) -> PlanError {
     let function = name.name.as_str();
-    let aggregates = [
+    let others = [
+        "coalesce",
         "count",
         "min",
         "max",
@@ -221,7 +222,7 @@ fn unknown(name: &QualifiedName) -> PlanError {
                 PlanError::invalid(format!("Unknown function '{function}'")).at(name.span());
             match sql_function_hint(function) {
                 Some(hint) => error.help(hint),
-                None => error.did_you_mean(function, known.chain(aggregates)),
+                None => error.did_you_mean(function, known.chain(others)),
             }
         }
     }
@@ -233,9 +234,8 @@ fn sql_function_hint(function: &str) -> Option<&'static str> {
         "lower" | "upper" => {
             "define it with CREATE FUNCTION; to search regardless of case, create an index USING 'sai' WITH OPTIONS = {'case_sensitive': 'false'}"
         }
-        "coalesce" | "ifnull" | "isnull" | "nullif" | "nvl" => {
-            "define it with CREATE FUNCTION ... CALLED ON NULL INPUT"
-        }
+        "if_not_exists" | "ifnull" | "isnull" | "nvl" => "write coalesce()",
+        "nullif" => "define it with CREATE FUNCTION ... CALLED ON NULL INPUT",
         "greatest" | "least" | "ltrim" | "replace" | "rtrim" | "substr" | "substring" | "trim" => {
             "define it with CREATE FUNCTION"
         }

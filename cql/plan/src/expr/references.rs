@@ -51,8 +51,10 @@ pub(crate) struct Reference {
 pub(crate) enum Clause {
     #[default]
     Select,
-    Condition,
-    Write,
+    /// The conditions of the branch with this index.
+    Condition(usize),
+    /// Its writes.
+    Write(usize),
 }
 
 /// What the references of a transaction can name, and have named so far.
@@ -144,8 +146,8 @@ impl References {
             unreachable!("the reference was just added")
         };
         reference.uses += 1;
-        reference.is_tested |= clause == Clause::Condition;
-        reference.is_written |= clause == Clause::Write;
+        reference.is_tested |= matches!(clause, Clause::Condition(_));
+        reference.is_written |= matches!(clause, Clause::Write(_));
         Ok(Typed {
             term: reference.marker.clone(),
             ty: column.ty.clone(),

@@ -12,7 +12,7 @@ use cql_types::{
 };
 
 use crate::error::{DiagnosticCode, PlanError, PlanErrorKind};
-use crate::expr::functions::{Function, Invocation};
+use crate::expr::functions::{Function, Invocation, Nulls, may_be_empty};
 use crate::expr::values::{BindContext, BindValues};
 
 /// A larger result of a call is not kept for the other rows of its partition.
@@ -73,6 +73,9 @@ impl<C> Call<C> {
         values: &V,
         ctx: &BindContext,
     ) -> Result<Option<Vec<u8>>, PlanError> {
+        if self.function.nulls == Nulls::AreSkipped {
+            return self.first_value(row, values, ctx);
+        }
         let inside = (!self.function.takes_unset()).then_some(ARGUMENTS);
         let arguments = all_set(&self.arguments, inside, row, values, ctx)?;
         let given = Invocation {
@@ -84,6 +87,23 @@ impl<C> Call<C> {
         };
         let result = self.function.call(&given);
         result.map_err(|error| self.failed(error))
+    }
+
+    /// As in SQL, the arguments behind the result are not evaluated, and so cannot fail.
+    #[inline(never)]
+    fn first_value<V: BindValues + ?Sized, R: Row<C>>(
+        &self,
+        row: &R,
+        values: &V,
+        ctx: &BindContext,
+    ) -> Result<Option<Vec<u8>>, PlanError> {
+        for (term, ty) in self.arguments.iter().zip(&self.types) {
+            let value = term.argument(row, values, ctx)?;
+            if let Some(value) = value.filter(|bytes| may_be_empty(ty) || !bytes.is_empty()) {
+                return Ok(Some(value.into_owned()));
+            }
+        }
+        Ok(None)
     }
 
     /// Runs the call unless `memo` has its result.

@@ -21,6 +21,8 @@ pub(crate) struct ConditionTerm {
     pub(crate) column: Column,
     /// The key of a map, or the index of a list element or field.
     pub(crate) part: Option<Term>,
+    /// What stands in for a null in the column.
+    pub(crate) default: Option<Term>,
     pub(crate) test: ConditionTest,
     pub(crate) span: Span,
 }

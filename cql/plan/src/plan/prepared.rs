@@ -30,6 +30,8 @@ pub struct Prepared {
     pub functions: Option<Arc<UserFunctions>>,
     /// The native functions that the statement calls. When a user-defined one takes such a name, the statement must be prepared again.
     pub native_calls: NativeCalls,
+    /// Whether it uses the native `coalesce`, which release 0.5 lacks.
+    pub calls_coalesce: bool,
     /// The plan of the statement.
     pub kind: PreparedKind,
 }

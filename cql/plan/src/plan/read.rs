@@ -75,6 +75,8 @@ pub struct ReadPlan {
     /// The same read with masked values, if the table has masks.
     pub(crate) masked: Option<Box<Self>>,
     pub(crate) restricted_masks: Vec<Arc<str>>,
+    /// In a transaction, the table of the unique index that finds its row.
+    pub(crate) unique_index: Option<Arc<Table>>,
 }
 
 impl ReadPlan {

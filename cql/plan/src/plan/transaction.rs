@@ -16,7 +16,8 @@ use crate::plan::write::WritePlan;
 pub struct TransactionPlan {
     pub(crate) lets: Vec<LetPlan>,
     pub(crate) result: TransactionResult,
-    pub(crate) conditions: Vec<ReferenceTest>,
+    /// The conditions of each branch. The first whose conditions all hold is taken, and there is at least one.
+    pub(crate) branches: Vec<Vec<ReferenceTest>>,
     pub(crate) writes: Vec<TransactionWrite>,
     /// The calls of user-defined functions that have a reference among their arguments.
     pub(crate) calls: Vec<(Clause, UserCall)>,
@@ -43,8 +44,10 @@ pub(crate) enum TransactionResult {
 /// A column of [`TransactionResult::References`].
 #[derive(Debug)]
 pub(crate) enum Selected {
-    /// Whether the conditions held.
+    /// Whether a branch was taken.
     Applied,
+    /// The number of that branch, from 1.
+    Branch,
     Value(Term),
 }
 
@@ -70,6 +73,8 @@ pub(crate) enum ReferenceTest {
 #[derive(Debug)]
 pub(crate) struct TransactionWrite {
     pub(crate) plan: WritePlan,
+    /// The index of its branch.
+    pub(crate) branch: usize,
     pub(crate) has_references: bool,
     pub(crate) span: Span,
 }
@@ -81,9 +86,10 @@ impl LetPlan {
             .help("restrict the whole primary key with =, or the partition key and add LIMIT 1")
     }
 
-    /// Whether its WHERE clause leaves a clustering column open.
+    /// Whether its WHERE clause may name several rows of a partition.
     pub(crate) fn needs_limit(read: &ReadPlan) -> bool {
-        read.restrictions.clustering.prefix_len() < read.table.clustering().len()
+        read.unique_index.is_none()
+            && read.restrictions.clustering.prefix_len() < read.table.clustering().len()
     }
 }
 
@@ -121,6 +127,15 @@ impl TransactionPlan {
     #[must_use]
     pub fn has_result(&self) -> bool {
         !matches!(self.result, TransactionResult::Void)
+    }
+
+    /// Whether it has an `ELSE`, selects `[branch]` or reads by a unique index, which release 0.5 cannot.
+    #[must_use]
+    pub fn is_extended(&self) -> bool {
+        self.branches.len() > 1
+            || self.reads().any(|read| read.unique_index.is_some())
+            || matches!(&self.result, TransactionResult::References(columns)
+                if columns.iter().any(|column| matches!(column, Selected::Branch)))
     }
 
     /// Whether it has no INSERT, UPDATE or DELETE.

@@ -25,6 +25,8 @@ pub struct WritePlan {
     pub(crate) operations: Vec<Operation>,
     /// The lists and the operands of `+=` that must be read before anything can be written.
     pub(crate) lists: Option<ColumnSet>,
+    /// Whether it leaves out a `NOT NULL` column, so that the rows which result from it must be tested.
+    pub(crate) tests_not_null: bool,
     pub(crate) timestamp: Option<Term>,
     pub(crate) timeout: Option<Term>,
     pub(crate) ttl: Option<Term>,
@@ -126,6 +128,18 @@ impl WritePlan {
         self.lists.is_some()
     }
 
+    /// Whether it leaves out a `NOT NULL` column of a strongly consistent table.
+    #[must_use]
+    pub const fn tests_not_null(&self) -> bool {
+        self.tests_not_null
+    }
+
+    /// Whether stored rows decide what it writes, or whether it may.
+    #[inline]
+    pub(crate) const fn depends_on_rows(&self) -> bool {
+        self.lists.is_some() | self.tests_not_null
+    }
+
     pub(crate) fn all_operations(&self) -> impl Iterator<Item = &Operation> {
         self.static_operations.iter().chain(&self.operations)
     }
@@ -204,8 +218,8 @@ pub(crate) enum Action {
     Increment(Term),
     /// `-= term` of a counter.
     Decrement(Term),
-    /// `+= term` or `-= term` of a number, or in a transaction of a text.
-    Calculate(Sign, Term),
+    /// `+= term` or `-= term` of a number, or in a transaction of a text. The second term stands in for a null cell.
+    Calculate(Sign, Term, Option<Term>),
     /// Deletes the column.
     Delete,
 }
@@ -224,7 +238,7 @@ impl Action {
             | Self::SetField(_, term)
             | Self::Increment(term)
             | Self::Decrement(term)
-            | Self::Calculate(_, term) => Some(term),
+            | Self::Calculate(_, term, _) => Some(term),
             Self::DeleteElement(_) | Self::DeleteIndex(_) | Self::Delete => None,
         }
     }

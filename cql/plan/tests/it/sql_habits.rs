@@ -100,9 +100,10 @@ const HABITS: &[(&str, Option<&str>)] = &[
     ("SELECT now()", Some("FROM system.local")),
     ("SELECT * FROM users WHERE age <> 3 ALLOW FILTERING", None),
     ("SELECT lower(name) FROM users", Some("CREATE FUNCTION")),
+    ("SELECT coalesce(name, 'x') FROM users", None),
     (
-        "SELECT coalesce(name, 'x') FROM users",
-        Some("CREATE FUNCTION"),
+        "SELECT ifnull(name, 'x') FROM users",
+        Some("write coalesce()"),
     ),
     (
         "SELECT count(DISTINCT name) FROM users",

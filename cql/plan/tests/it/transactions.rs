@@ -313,3 +313,29 @@ fn drivers_route_by_the_select_or_else_by_the_first_write() {
         assert_eq!(prepared.pk_indexes, indexes, "{body}");
     }
 }
+
+#[test]
+fn a_leader_calculates_from_a_default_as_its_coordinator_would() {
+    let (mut fixture, body) = (
+        Fixture::new(),
+        "UPDATE t SET v = coalesce(v, 7) + 1 WHERE k = 1 AND c = 1;",
+    );
+    for _ in 0..2 {
+        assert!(fixture.is_conditional(body, &[]));
+        fixture.run(body, &[]).unwrap();
+    }
+    let branches = format!("{ROW} IF x IS NULL THEN {body} ELSE {body} END IF");
+    assert!(!fixture.is_conditional(&branches, &[]));
+}
+
+#[test]
+fn only_a_write_that_leaves_out_a_not_null_column_reads_it() {
+    let mut fixture = Fixture::new();
+    fixture.0.run("ALTER TABLE t ALTER s CHECK NOT NULL");
+    let other = "UPDATE t SET v = 1 WHERE k = 1 AND c = 1;";
+    fixture.assert_refused(other, &[], "Column 's' is NOT NULL");
+    let all = "UPDATE t SET s = 'a' WHERE k = 1 AND c = 1;";
+    assert_eq!(fixture.run(all, &[]), Ok(vec![]));
+    assert!(fixture.is_conditional(other, &[]));
+    assert_eq!(fixture.run(other, &[]), Ok(vec![1]));
+}

@@ -6,7 +6,7 @@ use crate::change::{CreateIndex, CreateTable, IndexedColumn, PropertyValue};
 use crate::column::Column;
 use crate::delta::Delta;
 use crate::error::SchemaError;
-use crate::index::{CLASS_NAME, Index, IndexClass, IndexTarget, TARGET};
+use crate::index::{CLASS_NAME, Index, IndexClass, IndexTarget, TARGET, UNIQUE};
 use crate::keyspace::Keyspace;
 use crate::table::Table;
 
@@ -71,6 +71,10 @@ fn statement(model: &Table, index: &Index, keyspace: &Keyspace, table: &str) -> 
     let mut options = index.options.clone();
     options.remove(TARGET);
     let class = options.remove(CLASS_NAME);
+    if index.is_unique() {
+        options.remove(UNIQUE);
+    }
+    let has_options = class.is_some() || !options.is_empty();
     let options = (
         "options".to_owned(),
         PropertyValue::Map(Vec::from_iter(options)),
@@ -91,7 +95,7 @@ fn statement(model: &Table, index: &Index, keyspace: &Keyspace, table: &str) -> 
             .map(indexed)
             .collect(),
         is_custom: class.is_some(),
-        properties: Vec::from_iter(class.is_some().then_some(options)),
+        properties: Vec::from_iter(has_options.then_some(options)),
         class,
         if_not_exists: false,
     }

@@ -120,12 +120,9 @@ pub(super) fn create(
 
 /// The class and the options of `WITH OPTIONS`.
 fn custom_options(create: &CreateIndex) -> Result<OptionMap, SchemaError> {
-    let is_plain = create.class.is_none() && create.properties.is_empty();
-    if !create.unique.is_empty() && !is_plain {
-        return Err(
-            SchemaError::invalid("A unique index takes no class and no options")
-                .help("leave USING and WITH out"),
-        );
+    let is_unique = !create.unique.is_empty();
+    if is_unique && create.class.is_some() {
+        return Err(SchemaError::invalid("A unique index takes no class").help("leave USING out"));
     }
     let mut options = OptionMap::new();
     for property in Reader::all(&create.properties)? {
@@ -138,6 +135,7 @@ fn custom_options(create: &CreateIndex) -> Result<OptionMap, SchemaError> {
     }
     if let Some(name) = [CLASS_NAME, TARGET]
         .into_iter()
+        .chain(is_unique.then_some(UNIQUE))
         .find(|name| options.contains_key(*name))
     {
         return Err(
@@ -160,7 +158,7 @@ fn custom_options(create: &CreateIndex) -> Result<OptionMap, SchemaError> {
                     .help("add USING 'sai'"),
             );
         }
-        None if create.properties.is_empty() => {}
+        None if is_unique || create.properties.is_empty() => {}
         None => {
             return Err(
                 SchemaError::invalid("Cannot specify options for a non-CUSTOM index")
@@ -328,6 +326,9 @@ pub(super) fn unused_name(keyspace: &Keyspace, base: &str) -> String {
 fn is_duplicate(new: &Index, old: &Index) -> bool {
     if new.vector().and(old.vector()).is_some() {
         return new.column == old.column;
+    }
+    if new.is_unique() && old.is_unique() {
+        return (&new.unique, new.analysis) == (&old.unique, old.analysis);
     }
     let is_same_target = (new.column, new.target, new.class) == (old.column, old.target, old.class);
     is_same_target && (new.class == IndexClass::Sai || new.options == old.options)

@@ -57,6 +57,8 @@ pub enum Case {
     Lower,
     /// Upper case.
     Upper,
+    /// Folded by a table that never changes, as the keys of a unique index need.
+    Folded,
 }
 
 /// A language that has a stemmer.

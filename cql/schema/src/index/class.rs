@@ -15,7 +15,8 @@ const SASI_CLASS: &str = "org.apache.cassandra.index.sasi.SASIIndex";
 /// The class of a plain `CREATE INDEX`, which is not stored.
 pub(crate) const LEGACY_CLASS: &str = "legacy_local_table";
 
-const SAI_TEXT_OPTIONS: [&str; 3] = ["case_sensitive", "normalize", "ascii"];
+const CASE_SENSITIVE: &str = "case_sensitive";
+const SAI_TEXT_OPTIONS: [&str; 3] = [CASE_SENSITIVE, "normalize", "ascii"];
 const SASI_OPTIONS: [&str; 14] = [
     "mode",
     "analyzed",
@@ -102,6 +103,31 @@ fn strict_flag(options: &OptionMap, name: &str) -> Result<Option<bool>, SchemaEr
     options.get(name).map(parse).transpose()
 }
 
+/// Reads the options of a unique index on `columns`.
+pub(super) fn unique(options: &OptionMap, columns: &[&Column]) -> Result<Analysis, SchemaError> {
+    if let Some(name) = options.keys().find(|name| *name != CASE_SENSITIVE) {
+        return Err(
+            SchemaError::invalid(format!("A unique index has no option {name}"))
+                .at(name)
+                .help(format!("its only option is {CASE_SENSITIVE}")),
+        );
+    }
+    if !options.is_empty() && !columns.iter().any(|column| column.can_ignore_case()) {
+        return Err(SchemaError::invalid(format!(
+            "{CASE_SENSITIVE} needs a text or ascii column outside the primary key"
+        ))
+        .at(CASE_SENSITIVE)
+        .help("the columns of the primary key always keep their case; remove the option"));
+    }
+    Ok(Analysis {
+        case: match strict_flag(options, CASE_SENSITIVE)? {
+            Some(false) => Case::Folded,
+            Some(true) | None => Case::Keep,
+        },
+        ..Analysis::default()
+    })
+}
+
 fn sai(options: &OptionMap, column: &Column, is_text: bool) -> Result<Analysis, SchemaError> {
     if let Some(name) = options
         .keys()
@@ -130,7 +156,7 @@ fn sai(options: &OptionMap, column: &Column, is_text: bool) -> Result<Analysis, 
         );
     }
     Ok(Analysis {
-        case: match strict_flag(options, "case_sensitive")? {
+        case: match strict_flag(options, CASE_SENSITIVE)? {
             Some(false) => Case::Lower,
             Some(true) | None => Case::Keep,
         },

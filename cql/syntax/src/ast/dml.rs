@@ -83,6 +83,8 @@ pub struct Assignment {
     pub target: Target,
     /// How the value changes the target.
     pub op: AssignmentOp,
+    /// The `d` of `c = coalesce(c, d) + v`, which stands in for a null in the column.
+    pub default: Option<Expr>,
     /// The new value, or what is added or removed.
     pub value: Expr,
     /// The whole assignment.

@@ -143,6 +143,13 @@ pub enum Left {
         /// The field of the user type in it.
         field: Name,
     },
+    /// `coalesce(a, d)`, only behind `IF`.
+    Coalesce {
+        /// The column.
+        column: Name,
+        /// What stands in for a null in it.
+        default: Expr,
+    },
     /// `expr(index, ...)`: a question that only this index understands; its test is [`Test::Matches`].
     Index(QualifiedName),
 }

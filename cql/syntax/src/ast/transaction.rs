@@ -16,7 +16,21 @@ pub struct Transaction {
     pub lets: Vec<Let>,
     /// What the client gets.
     pub select: Option<TransactionSelect>,
-    /// The conditions of `IF`, all of which must hold.
+    /// `IF`, each `ELSE IF`, and `ELSE`. Without an `IF` there is one, which has no conditions.
+    pub branches: Vec<TransactionBranch>,
+}
+
+impl Transaction {
+    /// The writes of all branches.
+    pub fn writes(&self) -> impl Iterator<Item = &BatchStatement> {
+        self.branches.iter().flat_map(|branch| &branch.writes)
+    }
+}
+
+/// Writes that a transaction applies if this is the first branch whose conditions hold.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TransactionBranch {
+    /// All of them must hold. Only the last branch may have none.
     pub conditions: Vec<TransactionCondition>,
     /// The writes, whose values may have references.
     pub writes: Vec<BatchStatement>,
@@ -38,7 +52,7 @@ pub struct Let {
 pub enum TransactionSelect {
     /// `SELECT ... FROM ...`
     Rows(Box<Select>),
-    /// `SELECT x.a, y.b`. `[applied]` is a list of the column `applied`.
+    /// `SELECT x.a, y.b`. `[applied]` is a list of the column `applied`, and `[branch]` likewise.
     References(Vec<Selector>),
 }
 

@@ -3,7 +3,7 @@
 use nom::Parser as _;
 use nom::branch::alt;
 
-use super::expr::{integer_or_marker, marker, marker_or, term};
+use super::expr::{coalesces_column, integer_or_marker, marker, marker_or, term};
 use super::tokens::{
     Expected, Mismatch, Parsed, Tokens, after, and_list, comma_list, in_parens, keyword, name,
     phrase, qualified, symbol,
@@ -45,7 +45,7 @@ pub(super) fn relation(input: Tokens<'_>) -> Parsed<'_, Relation> {
         _ => {}
     }
     if !input.is_symbol(0, Symbol::LeftParen) {
-        return condition(input);
+        return column_test(input);
     }
     let columns = input.speculate(in_parens(comma_list(name("a column"))));
     if let Some((rest, columns)) = columns {
@@ -57,6 +57,17 @@ pub(super) fn relation(input: Tokens<'_>) -> Parsed<'_, Relation> {
 
 /// A relation of `IF`.
 pub(super) fn condition(input: Tokens<'_>) -> Parsed<'_, Relation> {
+    if !coalesces_column(input) {
+        return column_test(input);
+    }
+    let (rest, column) = name("a column")(input.advance().advance())?;
+    let (rest, default) = term(rest.advance())?;
+    let (rest, _) = symbol(Symbol::RightParen)(rest)?;
+    tested(input, rest, Left::Coalesce { column, default })
+}
+
+/// The test of a column, or of an element or field.
+fn column_test(input: Tokens<'_>) -> Parsed<'_, Relation> {
     let (rest, column) = name("a column")(input)?;
     let (rest, left) = match rest.first().kind {
         TokenKind::Symbol(Symbol::LeftBracket) => {

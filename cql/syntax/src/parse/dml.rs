@@ -4,7 +4,7 @@ use nom::Parser as _;
 use nom::combinator::opt;
 
 use super::clauses::{condition, using, where_clause};
-use super::expr::{marker_or, spanned_parens, term, term_or_reference};
+use super::expr::{coalesces_column, marker_or, spanned_parens, term, term_or_reference};
 use super::tokens::{
     Expected, Parsed, Tokens, and_list, comma_list, given, in_parens, is_name, keyword, name,
     phrase, qualified, symbol,
@@ -99,6 +99,7 @@ pub(super) fn update(input: Tokens<'_>) -> Parsed<'_, Update> {
 
 fn assignment(input: Tokens<'_>) -> Parsed<'_, Assignment> {
     let (rest, target) = target(input)?;
+    let mut default = None;
     let (rest, op, value) = match (&target, rest.first().kind) {
         (Target::Column(_), TokenKind::Symbol(Symbol::PlusEqual)) => {
             let (rest, value) = term_or_reference(rest.advance())?;
@@ -114,7 +115,13 @@ fn assignment(input: Tokens<'_>) -> Parsed<'_, Assignment> {
                 rest.note(Expected::Symbol(Symbol::MinusEqual));
             }
             let (rest, _) = symbol(Symbol::Equal)(rest)?;
-            right_side(rest, column)?
+            if coalesces_column(rest) {
+                let (rest, stand_in) = coalesced_column(rest, column)?;
+                default = Some(stand_in);
+                signed_operand(rest)?
+            } else {
+                right_side(rest, column)?
+            }
         }
         (Target::Element { .. } | Target::Field { .. }, _) => {
             let (rest, _) = symbol(Symbol::Equal)(rest)?;
@@ -125,6 +132,7 @@ fn assignment(input: Tokens<'_>) -> Parsed<'_, Assignment> {
     let assignment = Assignment {
         target,
         op,
+        default,
         value,
         span: input.span_to(rest),
     };
@@ -150,17 +158,8 @@ fn right_side<'a>(
     input: Tokens<'a>,
     column: &Name,
 ) -> Result<RightSide<'a>, nom::Err<super::tokens::Mismatch>> {
-    if is_name(input) {
-        let op = match input.ahead(1).kind {
-            TokenKind::Symbol(Symbol::Plus) => Some(AssignmentOp::Add),
-            TokenKind::Symbol(Symbol::Minus) => Some(AssignmentOp::Subtract),
-            _ => None,
-        };
-        if let Some(op) = op {
-            let rest = same_column(input, column)?;
-            let (rest, value) = term_or_reference(rest.advance())?;
-            return Ok((rest, op, value));
-        }
+    if is_name(input) && (input.is_symbol(1, Symbol::Plus) || input.is_symbol(1, Symbol::Minus)) {
+        return signed_operand(same_column(input, column)?);
     }
     let (rest, value) = term_or_reference(input)?;
     let prepends = rest.is_symbol(0, Symbol::Plus) && is_name(rest.advance());
@@ -169,6 +168,24 @@ fn right_side<'a>(
     }
     let rest = same_column(rest.advance(), column)?;
     Ok((rest, AssignmentOp::Prepend, value))
+}
+
+/// `+ v` or `- v`.
+fn signed_operand(input: Tokens<'_>) -> Result<RightSide<'_>, nom::Err<super::tokens::Mismatch>> {
+    let (rest, op) = match symbol(Symbol::Plus)(input) {
+        Ok((rest, _)) => (rest, AssignmentOp::Add),
+        Err(_) => (symbol(Symbol::Minus)(input)?.0, AssignmentOp::Subtract),
+    };
+    let (rest, value) = term_or_reference(rest)?;
+    Ok((rest, op, value))
+}
+
+/// The `d` of `coalesce(column, d)`.
+fn coalesced_column<'a>(input: Tokens<'a>, column: &Name) -> Parsed<'a, Expr> {
+    let rest = same_column(input.advance().advance(), column)?;
+    let (rest, default) = term_or_reference(rest.advance())?;
+    let (rest, _) = symbol(Symbol::RightParen)(rest)?;
+    Ok((rest, default))
 }
 
 /// Only the column itself can be added to.

@@ -63,6 +63,16 @@ fn is_reference(input: Tokens<'_>) -> bool {
     is_name(input) && input.is_symbol(1, Symbol::Dot)
 }
 
+/// Whether `coalesce(name,` comes next. No term has a bare name, so this is never the call of a user's function.
+pub(super) fn coalesces_column(input: Tokens<'_>) -> bool {
+    input.is_symbol(1, Symbol::LeftParen)
+        && input.is_symbol(3, Symbol::Comma)
+        && is_name(input.advance().advance())
+        && input
+            .text_of(input.first().span)
+            .eq_ignore_ascii_case("coalesce")
+}
+
 /// A selector without its alias.
 pub(super) fn selector(input: Tokens<'_>) -> Parsed<'_, Expr> {
     sum(input, Names::Columns)

@@ -163,8 +163,17 @@ fn transaction_hint(around: &TokenContext<'_>, expected: &[Expected]) -> Option<
     });
     if !is_transaction {
         None
-    } else if around.is(0, "ELSE") || (around.is(0, "OR") && expects(Keyword::Then)) {
-        Some("a transaction has no ELSE and no OR; use one transaction for each case")
+    } else if around.is(0, "OR") && expects(Keyword::Then) {
+        Some("a condition has no OR; write an ELSE IF for each case")
+    } else if ["ELSIF", "ELSEIF", "ELIF"]
+        .iter()
+        .any(|word| around.is(0, word))
+    {
+        Some("write ELSE IF")
+    } else if around.is(0, "ELSE") {
+        Some("ELSE belongs between IF ... THEN and END IF, behind each ELSE IF")
+    } else if around.is(0, "IF") && around.is(-1, "END") {
+        Some("one END IF closes the IF with all its ELSE IFs")
     } else if around.is(0, ";") && around.is(-2, "END") && around.is(-1, "IF") {
         Some("remove the semicolon after END IF")
     } else if around.is(1, ".") && expected.contains(&Expected::Kind(VALUE)) {

@@ -6,6 +6,7 @@
 const VIEW: &str = "write CREATE MATERIALIZED VIEW v AS SELECT ... WHERE c IS NOT NULL AND id IS NOT NULL PRIMARY KEY (c, id); every view stores its rows";
 const IDS: &str =
     "use a uuid column, and insert uuid(); there are no sequences or generated columns";
+const COALESCED_COLUMN: &str = "a write can use its own column only as c = coalesce(c, default) + value, or with -; for anything else, read the row with LET in a transaction";
 const UNIQUE: &str = "use a unique index: create or alter the table WITH transactional_mode = 'full', then CREATE UNIQUE INDEX ON t (column)";
 const FOREIGN: &str =
     "omit it, and check the other row in a transaction; there are no foreign keys";
@@ -178,6 +179,8 @@ const STATEMENTS: &[(&str, &str)] = &[
         "NOT ^LIKE|BETWEEN",
         "filter the rows in the application; NOT goes only with IN and CONTAINS",
     ),
+    ("= COALESCE ( _ , _ ) ^WHERE|,|*|/|%", COALESCED_COLUMN),
+    ("COALESCE ( ^_ ,", COALESCED_COLUMN),
     ("WHERE _ ^(", CALCULATED),
     ("AND COALESCE|DATE|LENGTH|LOWER|UPPER|YEAR ^(", CALCULATED),
     (". ^*", "write * alone; a statement reads one table"),

@@ -9,7 +9,8 @@ use super::tokens::{
     symbol,
 };
 use crate::ast::{
-    Let, Selectors, Transaction, TransactionCondition, TransactionSelect, TransactionTest,
+    Let, Selectors, Transaction, TransactionBranch, TransactionCondition, TransactionSelect,
+    TransactionTest,
 };
 use crate::keyword::Keyword;
 use crate::token::Symbol;
@@ -24,24 +25,7 @@ pub(super) fn transaction(input: Tokens<'_>) -> Parsed<'_, Transaction> {
         (input, _) = symbol(Symbol::Semicolon)(rest)?;
     }
     let (input, select) = after_one([Keyword::Select], result)(input)?;
-    let (mut input, conditions) = after([Keyword::If], and_list(condition))(input)?;
-    if !conditions.is_empty() {
-        (input, _) = keyword(Keyword::Then)(input)?;
-    }
-    let closing = if conditions.is_empty() {
-        Keyword::Commit
-    } else {
-        Keyword::End
-    };
-    let mut writes = Vec::new();
-    while !matches!(input.keyword_at(0), Some(Keyword::Commit | Keyword::End)) {
-        let (rest, write) = batch_statement(input, closing)?;
-        writes.push(write);
-        (input, _) = symbol(Symbol::Semicolon)(rest)?;
-    }
-    if !conditions.is_empty() {
-        (input, _) = phrase([Keyword::End, Keyword::If])(input)?;
-    }
+    let (input, branches) = branches(input)?;
     // YugabyteDB writes `END TRANSACTION`.
     let input = match input.keyword_at(0) {
         Some(Keyword::End) => input.advance(),
@@ -51,10 +35,49 @@ pub(super) fn transaction(input: Tokens<'_>) -> Parsed<'_, Transaction> {
     let transaction = Transaction {
         lets,
         select,
-        conditions,
-        writes,
+        branches,
     };
     Ok((input.with_references(false), transaction))
+}
+
+/// The writes, with the `IF ... END IF` that may enclose them.
+fn branches(mut input: Tokens<'_>) -> Parsed<'_, Vec<TransactionBranch>> {
+    let mut branches = Vec::new();
+    loop {
+        let conditions;
+        (input, conditions) = after([Keyword::If], and_list(condition))(input)?;
+        let has_conditions = !conditions.is_empty();
+        if has_conditions {
+            (input, _) = keyword(Keyword::Then)(input)?;
+        }
+        let is_in_if = has_conditions || !branches.is_empty();
+        let closing = if is_in_if {
+            Keyword::End
+        } else {
+            Keyword::Commit
+        };
+        let mut writes = Vec::new();
+        while !matches!(
+            input.keyword_at(0),
+            Some(Keyword::Commit | Keyword::Else | Keyword::End)
+        ) {
+            if has_conditions {
+                input.note(Expected::Keyword(Keyword::Else));
+            }
+            let (rest, write) = batch_statement(input, closing)?;
+            writes.push(write);
+            (input, _) = symbol(Symbol::Semicolon)(rest)?;
+        }
+        branches.push(TransactionBranch { conditions, writes });
+        if has_conditions && input.keyword_at(0) == Some(Keyword::Else) {
+            input = input.advance();
+            continue;
+        }
+        if is_in_if {
+            (input, _) = phrase([Keyword::End, Keyword::If])(input)?;
+        }
+        return Ok((input, branches));
+    }
 }
 
 /// Reads on behind `LET`.

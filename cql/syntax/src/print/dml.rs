@@ -112,6 +112,7 @@ impl Display for Left {
             }
             Self::Element { column, key } => write!(f, "{column}[{key}]"),
             Self::Field { column, field } => write!(f, "{column}.{field}"),
+            Self::Coalesce { column, default } => write!(f, "coalesce({column}, {default})"),
             Self::Index(index) => write!(f, "expr({index})"),
         }
     }
@@ -203,10 +204,14 @@ impl Display for Update {
 impl Display for Assignment {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Self { target, value, .. } = self;
+        let stored = fmt::from_fn(|f| match &self.default {
+            Some(default) => write!(f, "coalesce({target}, {default})"),
+            None => target.fmt(f),
+        });
         match self.op {
             AssignmentOp::Set => write!(f, "{target} = {value}"),
-            AssignmentOp::Add => write!(f, "{target} = {target} + {value}"),
-            AssignmentOp::Subtract => write!(f, "{target} = {target} - {value}"),
+            AssignmentOp::Add => write!(f, "{target} = {stored} + {value}"),
+            AssignmentOp::Subtract => write!(f, "{target} = {stored} - {value}"),
             AssignmentOp::Prepend => write!(f, "{target} = {value} + {target}"),
         }
     }

@@ -17,11 +17,16 @@ impl Display for Transaction {
         if let Some(select) = &self.select {
             write!(f, " {select};")?;
         }
-        let is_conditional = !self.conditions.is_empty();
-        clause(f, " IF ", &self.conditions)?;
-        f.write_str(flag(is_conditional, " THEN"))?;
-        for write in &self.writes {
-            write!(f, " {write};")?;
+        let mut is_conditional = false;
+        for branch in &self.branches {
+            let has_conditions = !branch.conditions.is_empty();
+            f.write_str(flag(is_conditional, " ELSE"))?;
+            clause(f, " IF ", &branch.conditions)?;
+            f.write_str(flag(has_conditions, " THEN"))?;
+            for write in &branch.writes {
+                write!(f, " {write};")?;
+            }
+            is_conditional |= has_conditions;
         }
         f.write_str(flag(is_conditional, " END IF"))?;
         f.write_str(" COMMIT TRANSACTION")

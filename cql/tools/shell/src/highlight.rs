@@ -39,7 +39,7 @@ pub(crate) const TYPES: [&str; 27] = [
 
 /// The reserved words, and those that are seldom names.
 static KEYWORDS: LazyLock<BTreeSet<String>> = LazyLock::new(|| {
-    let free = "ann as between clustering commit contains distinct end exists explain filtering group json key keyspaces \
+    let free = "ann as between clustering commit contains distinct else end exists explain filtering group json key keyspaces \
                 let like partition per role static tables then transaction ttl type unique values";
     let all = cql_syntax::reserved_words().chain(free.split(' ').map(str::to_owned));
     all.map(|word| word.to_ascii_lowercase()).collect()

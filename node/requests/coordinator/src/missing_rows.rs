@@ -482,6 +482,7 @@ impl PartitionRestore<'_> {
             update,
             is_transaction: false,
             returns_rows: false,
+            tests_not_null: false,
         }
     }
 

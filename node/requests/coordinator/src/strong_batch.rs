@@ -58,7 +58,8 @@ fn table_of(state: &ShardView, id: TableId) -> Result<&Arc<Table>, WriteError> {
 /// Whether a constraint or a list index can reject an update for what its partition holds.
 fn is_checked(table: &Table, update: &ConditionalUpdate) -> bool {
     let mut changes = update.lists.iter();
-    changes.any(|one| !matches!(one.operation, ListOperation::Remove(_)))
+    update.tests_not_null
+        || changes.any(|one| !matches!(one.operation, ListOperation::Remove(_)))
         || update.calculations.iter().any(|one| {
             let column = table.column_by_number(one.column);
             column.is_some_and(|column| !column.constraints.is_empty())

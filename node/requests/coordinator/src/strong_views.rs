@@ -11,6 +11,7 @@
 //! `docs/internals/views.md` has the whole design.
 
 mod changes;
+mod lookups;
 mod replay;
 mod rewrite;
 mod writer;

@@ -214,7 +214,7 @@ impl Statement {
             cql_syntax::parse_with_digest(text).map_err(|error| failure::syntax(&error))?;
         let prepared = cql_plan::prepare(&parsed, &state.schema, keyspace)
             .map_err(|error| failure::plan(&error, text))?;
-        crate::features::check(&prepared.kind, state)?;
+        crate::features::check(&prepared, state)?;
         let access = matches!(prepared.kind, PreparedKind::Access)
             .then(|| node_auth::plan(&parsed.kind, keyspace));
         let access = access
@@ -264,6 +264,7 @@ impl Statement {
             tables,
             functions,
             native_calls,
+            calls_coalesce: _,
             kind,
         } = prepared;
         let variables = metadata(&markers, |marker| ColumnSpec {

@@ -171,6 +171,29 @@ impl Transaction {
         self.lock(locks).await
     }
 
+    /// Reads partitions out of the order of locks. It keeps none, so the rows may have changed when it returns.
+    ///
+    /// # Errors
+    /// The attempt must end with the error.
+    ///
+    /// # Panics
+    /// If the attempt holds a lock, with which it could wait in a cycle.
+    ///
+    /// # Cancel safety
+    /// Safe; the locks end with the request's timeout.
+    pub async fn peek(&self, locks: &LockSet) -> Result<Vec<ReadResult>, Interrupted> {
+        assert!(self.held.is_empty(), "a transaction peeks under a lock");
+        // It has another ID, so that a late release cannot be taken for that of a later lock.
+        let Requests {
+            resolver,
+            context,
+            timeout,
+            ..
+        } = &self.requests;
+        let mut reader = Self::begin(&resolver.client, *context, *timeout);
+        reader.lock_or_confirm(locks).await
+    }
+
     /// Returns `None` if cells have just expired, because only the holder of a lock can read again.
     async fn read_confirmed(
         &mut self,

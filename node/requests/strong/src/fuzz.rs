@@ -33,6 +33,7 @@ fn returning_transaction() -> Option<Operation> {
         update: PartitionUpdate::default(),
         is_transaction: true,
         returns_rows: true,
+        tests_not_null: false,
     })))
 }
 

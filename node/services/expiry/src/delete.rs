@@ -222,6 +222,7 @@ impl Deleter<'_> {
             update,
             is_transaction: false,
             returns_rows: false,
+            tests_not_null: false,
         });
         let options = CasOptions {
             serial: Consistency::Serial,

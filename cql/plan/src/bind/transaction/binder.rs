@@ -4,11 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_mutation::{ColumnSet, Mutation, Partitions, ReadCommand, Slices, Statics};
+use cql_mutation::{
+    ColumnSet, Mutation, Partitions, ReadCommand, Slices, Statics, UniqueLookup, read_not_null,
+};
 use cql_schema::Table;
 use cql_types::{Bound, CqlType, PartitionKey, TableId};
 
-use super::evaluate::{BoundTransaction, DependentWrite, Written};
+use super::evaluate::{BoundBranch, BoundTransaction, DependentWrite, NotNullTest};
 use super::reads::Reads;
 use crate::bind::cells::PriorCells;
 use crate::bind::keys::{partition_key, partition_keys, with_key};
@@ -17,7 +19,7 @@ use crate::bind::timeout::timeout;
 use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::{BindContext, BindValues, OwnedValues, References, Term};
 use crate::plan::{
-    Action, LetPlan, Operation, ReadPlan, ReferenceTest, Selected, TransactionPlan,
+    Action, LetPlan, Operation, ReadPlan, ReferenceTest, Selected, Target, TransactionPlan,
     TransactionResult, TransactionWrite, WritePlan,
 };
 
@@ -37,7 +39,9 @@ const UNPAGED: Paging<'static> = Paging {
 pub struct TransactionKeys {
     /// Each is of one partition. [`BoundTransaction::evaluate`] takes their results in this order.
     pub reads: Vec<(Arc<Table>, ReadCommand)>,
-    /// The partitions that may be written, each once.
+    /// The reads by unique indexes. Their results follow those of the others.
+    pub lookups: Vec<UniqueLookup>,
+    /// The partitions that some branch may write, each once.
     pub writes: Vec<(Arc<Table>, PartitionKey)>,
     /// The longest `USING TIMEOUT` among the statements.
     pub timeout: Option<Duration>,
@@ -52,8 +56,10 @@ struct Binder<'p> {
     cells: usize,
     reads: Reads,
     writes: Vec<(Arc<Table>, PartitionKey)>,
-    independent: Written,
-    dependent: Vec<DependentWrite>,
+    lookups: Vec<UniqueLookup>,
+    branches: Vec<BoundBranch>,
+    /// The bytes of the independent mutations of all branches.
+    bytes: usize,
 }
 
 impl TransactionPlan {
@@ -69,9 +75,12 @@ impl TransactionPlan {
     ) -> Result<(BoundTransaction, TransactionKeys), PlanError> {
         check_values(self, values, ctx)?;
         let mut binder = Binder::default();
+        binder
+            .branches
+            .resize_with(self.branches.len(), BoundBranch::default);
         // The SELECT is first, because drivers route by its key.
         let mut selected = Vec::new();
-        if let Some(select) = self.select() {
+        if let Some(select) = self.select().filter(|read| read.unique_index.is_none()) {
             let (keys, command) = bind_read(select, values, ctx)?;
             for key in &keys {
                 selected.push(binder.read(&select.table, key, &command)?);
@@ -81,7 +90,7 @@ impl TransactionPlan {
             .lets
             .iter()
             .map(|row| binder.named_row(&row.read, values, ctx));
-        let lets = lets.collect::<Result<_, _>>()?;
+        let mut lets = lets.collect::<Result<Vec<_>, _>>()?;
         for (index, write) in self.writes.iter().enumerate() {
             let ctx = &ctx.of_statement(index)?;
             match &write.plan.json {
@@ -95,8 +104,16 @@ impl TransactionPlan {
             .partitions
             .values()
             .try_for_each(check_written_once)?;
+        // Their results follow all others, whose number is known only now.
+        if let Some(select) = self.select() {
+            selected.extend(binder.lookup(select, values, ctx)?);
+        }
+        for (row, found) in self.lets.iter().zip(&mut lets) {
+            *found = found.or(binder.lookup(&row.read, values, ctx)?);
+        }
         let mut keys = TransactionKeys {
             reads: binder.reads.commands,
+            lookups: binder.lookups,
             writes: binder.writes,
             timeout: None,
         };
@@ -115,8 +132,7 @@ impl TransactionPlan {
             masked: masked.map(|table| table.id).collect(),
             lets,
             selected,
-            independent: binder.independent,
-            dependent: binder.dependent,
+            branches: binder.branches,
         };
         Ok((bound, keys))
     }
@@ -155,13 +171,16 @@ impl<'p> Binder<'p> {
         Ok(self.reads.add(table, key, command))
     }
 
-    /// The index of the result that has the row of a `LET`; `None` if no row can match.
+    /// The index of the result that has the row of a `LET`; `None` if no row can match, or a unique index finds it.
     fn named_row(
         &mut self,
         read: &ReadPlan,
         values: &dyn BindValues,
         ctx: &BindContext,
     ) -> Result<Option<usize>, PlanError> {
+        if read.unique_index.is_some() {
+            return Ok(None);
+        }
         let (keys, command) = bind_read(read, values, ctx)?;
         if keys.len() > 1 || (LetPlan::needs_limit(read) && command.row_limit != Some(1)) {
             return Err(LetPlan::several_rows());
@@ -169,6 +188,65 @@ impl<'p> Binder<'p> {
         keys.first()
             .map(|key| self.read(&read.table, key, &command))
             .transpose()
+    }
+
+    /// The index of the result of a read by a unique index; `None` if it is no such read, or no row can match.
+    fn lookup(
+        &mut self,
+        read: &ReadPlan,
+        values: &dyn BindValues,
+        ctx: &BindContext,
+    ) -> Result<Option<usize>, PlanError> {
+        let Some(index) = &read.unique_index else {
+            return Ok(None);
+        };
+        let command = read.bind(values, ctx, &UNPAGED)?;
+        if matches!(&command.partitions, Partitions::Keys(keys) if keys.is_empty()) {
+            return Ok(None);
+        }
+        let lookup = UniqueLookup::new(&read.table, index, command).ok_or_else(|| {
+            PlanError::invalid("A read by a unique index needs one value for each of its columns")
+                .with_code(DiagnosticCode::Transaction)
+        })?;
+        self.partition(index, &lookup.term, 1)?;
+        self.lookups.push(lookup);
+        Ok(Some(self.reads.commands.len() + self.lookups.len() - 1))
+    }
+
+    fn branch(&mut self, write: &TransactionWrite) -> &mut BoundBranch {
+        let branch = self.branches.get_mut(write.branch);
+        branch.unwrap_or_else(|| unreachable!("a write is in no branch"))
+    }
+
+    /// Reads the `NOT NULL` columns of the rows that a write names.
+    fn test_not_null(
+        &mut self,
+        write: &TransactionWrite,
+        keys: &[PartitionKey],
+        rows: &Slices,
+        ctx: &BindContext,
+    ) {
+        let (plan, table) = (&write.plan, &write.plan.table);
+        let mut command = ReadCommand {
+            slices: if plan.target == Target::StaticCells {
+                Slices::none()
+            } else {
+                rows.clone()
+            },
+            columns: ColumnSet::new(),
+            statics: Statics::Skip,
+            ..ReadCommand::all_of(table, Partitions::Keys(Vec::new()), ctx.now)
+        };
+        read_not_null(table, &mut command);
+        for key in keys {
+            let test = NotNullTest {
+                table: Arc::clone(table),
+                key: key.clone(),
+                read: self.reads.add(table, key, &command),
+                command: command.clone(),
+            };
+            self.branch(write).not_null.push(test);
+        }
     }
 
     fn write(
@@ -195,17 +273,30 @@ impl<'p> Binder<'p> {
                 self.writes.push((Arc::clone(table), key.clone()));
             }
         }
+        if plan.tests_not_null {
+            self.test_not_null(write, &keys, &rows, ctx);
+        }
         if !write.has_references && plan.lists.is_none() {
             let update = plan.update(values, ctx, &PriorCells::of_transaction(None))?;
             let updates = std::iter::repeat_n(update, keys.len());
             let mut mutations = updates
                 .zip(keys)
                 .map(|(update, key)| Mutation::new(table, key, update));
-            return mutations.try_for_each(|mutation| self.independent.add(mutation));
+            return mutations.try_for_each(|mutation| {
+                let bytes = self.branch(write).independent.add(mutation)?;
+                self.bytes += bytes;
+                if self.bytes > TransactionPlan::BYTES_MAX {
+                    return Err(TransactionPlan::too_many_bytes());
+                }
+                Ok(())
+            });
         }
         for Operation { action, .. } in plan.all_operations() {
             if let Some(term) = action.value() {
                 check_operand(term, !matches!(action, Action::Calculate(..)), values, ctx)?;
+            }
+            if let Action::Calculate(.., Some(default)) = action {
+                check_operand(default, false, values, ctx)?;
             }
         }
         let command = plan
@@ -216,7 +307,7 @@ impl<'p> Binder<'p> {
             let read = command
                 .as_ref()
                 .map(|command| self.reads.add(table, &key, command));
-            self.dependent.push(DependentWrite {
+            self.branch(write).dependent.push(DependentWrite {
                 statement: ctx.statement.into(),
                 key,
                 read,
@@ -304,7 +395,7 @@ fn check_values(
         )));
     }
     let check = |term: &Term| check_operand(term, false, values, ctx);
-    for condition in &plan.conditions {
+    for condition in plan.branches.iter().flatten() {
         match condition {
             ReferenceTest::Row { .. } => {}
             ReferenceTest::Null { term, .. } => check(term)?,
@@ -349,12 +440,19 @@ fn check_operand(
 }
 
 /// All writes have one time, so of two values for a cell the larger would win. The changes of a list add up instead.
+/// Only one branch is taken, so each may write the same cell.
 fn check_written_once(writers: &Writers<'_>) -> Result<(), PlanError> {
     if writers.len() < 2 {
         return Ok(());
     }
     let mut written = BTreeSet::new();
-    for (TransactionWrite { plan, span, .. }, rows) in writers {
+    for (
+        TransactionWrite {
+            plan, branch, span, ..
+        },
+        rows,
+    ) in writers
+    {
         let mut own = BTreeSet::new();
         for operation in plan.all_operations() {
             let is_list = matches!(operation.ty, CqlType::List { frozen: false, .. });
@@ -363,10 +461,10 @@ fn check_written_once(writers: &Writers<'_>) -> Result<(), PlanError> {
                     .as_slice()
                     .iter()
                     .map(|row| (!operation.is_static).then_some(&row.start));
-                own.extend(names.map(|row| (row, operation.number)));
+                own.extend(names.map(|row| (*branch, row, operation.number)));
             }
         }
-        if let Some((_, number)) = own.into_iter().find(|cell| !written.insert(*cell)) {
+        if let Some((.., number)) = own.into_iter().find(|cell| !written.insert(*cell)) {
             let name = plan
                 .table
                 .column_by_number(number)

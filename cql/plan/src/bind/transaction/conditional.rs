@@ -13,12 +13,12 @@ use cql_schema::{Column, ColumnKind, Table};
 use cql_types::{Bound, CqlType, PartitionKey, length_usize};
 
 use super::binder::TransactionKeys;
-use super::evaluate::{BoundTransaction, may_be_empty};
+use super::evaluate::{BoundBranch, BoundTransaction};
 use crate::bind::cells::{DeferredChanges, PriorCells};
 use crate::bind::read::operator as filter_operator;
 use crate::bind::row_sink::RowSink;
 use crate::error::PlanError;
-use crate::expr::{References, Term, is_number};
+use crate::expr::{References, Term, is_number, may_be_empty};
 use crate::plan::{Action, ReferenceTest, Selected, TransactionPlan, TransactionResult};
 
 /// With so few conditions and dependent changes, no rows that a leader reads exceed the limit on their uses.
@@ -34,7 +34,12 @@ impl BoundTransaction {
     /// If the update fails, [`Self::evaluate`] gives the error of the transaction.
     #[must_use]
     pub fn as_conditional(&self, keys: &TransactionKeys) -> Option<ConditionalUpdate> {
-        let [(table, key)] = keys.writes.as_slice() else {
+        let ([(table, key)], [tests], [branch], []) = (
+            keys.writes.as_slice(),
+            self.plan.branches.as_slice(),
+            self.branches.as_slice(),
+            keys.lookups.as_slice(),
+        ) else {
             return None;
         };
         let has_cells = match &self.plan.result {
@@ -48,25 +53,24 @@ impl BoundTransaction {
             command.table == table.id
                 && matches!(&command.partitions, Partitions::Keys(read) if read.first() == Some(key))
         };
-        let returns_rows =
-            has_cells || self.plan.conditions.len() + self.dependent.len() > USES_MAX;
-        if returns_rows && !can_return_rows(self, keys, table)
+        let returns_rows = has_cells || tests.len() + branch.dependent.len() > USES_MAX;
+        if returns_rows && !can_return_rows(self, branch, keys, table)
             || !self.plan.calls.is_empty()
             || self.plan.writes.iter().any(|write| write.has_references)
             || !keys.reads.iter().all(|(_, read)| is_of_partition(read))
         {
             return None;
         }
-        let mut conditions = Vec::with_capacity(self.plan.conditions.len());
-        for test in &self.plan.conditions {
+        let mut conditions = Vec::with_capacity(tests.len());
+        for test in tests {
             add_conditions(self, keys, test, &mut conditions)?;
         }
-        let (update, deferred) = changes(self, table)?;
+        let (update, deferred) = changes(self, branch, table)?;
         let mut read = read_of(self, (table, key), &conditions, &deferred);
         if returns_rows {
             add_reads(&mut read, keys);
         }
-        let conditional = ConditionalUpdate {
+        let mut conditional = ConditionalUpdate {
             read,
             key: key.clone(),
             conditions,
@@ -75,9 +79,13 @@ impl BoundTransaction {
             update,
             is_transaction: true,
             returns_rows,
+            tests_not_null: false,
         };
+        if !branch.not_null.is_empty() {
+            conditional.test_not_null(table);
+        }
         // Only the coordinator knows the limit on writes, so the results of calculations must not come near it.
-        let fits = self.dependent.is_empty()
+        let fits = branch.dependent.is_empty()
             || conditional.write_bytes() <= TransactionPlan::BYTES_MAX / 2;
         fits.then_some(conditional)
     }
@@ -118,10 +126,15 @@ fn only_row(command: &ReadCommand) -> Option<&[u8]> {
 
 /// Whether one read can stand for all of its reads, and its result just copies their cells. That result is made after the
 /// write, when an error would come too late.
-fn can_return_rows(bound: &BoundTransaction, keys: &TransactionKeys, table: &Table) -> bool {
+fn can_return_rows(
+    bound: &BoundTransaction,
+    branch: &BoundBranch,
+    keys: &TransactionKeys,
+    table: &Table,
+) -> bool {
     let (plan, is_masked) = (&bound.plan, bound.shows_masks(table.id));
     let is_copy = |column: &Selected| match column {
-        Selected::Applied => true,
+        Selected::Applied | Selected::Branch => true,
         Selected::Value(term) => {
             matches!(term, Term::Marker { index, .. } if References::locate(*index).is_some())
         }
@@ -147,7 +160,7 @@ fn can_return_rows(bound: &BoundTransaction, keys: &TransactionKeys, table: &Tab
             && (read.statics == Statics::Skip || table.statics().is_empty())
     };
     copies
-        && uses + bound.dependent.len() <= RETURNED_USES_MAX
+        && uses + branch.dependent.len() <= RETURNED_USES_MAX
         && (1..=RETURNED_USES_MAX).contains(&keys.reads.len())
         && keys.reads.iter().all(|(_, read)| is_one_row(read))
 }
@@ -275,13 +288,17 @@ fn add_conditions(
 }
 
 /// What the statements write, if nothing but numbers in regular columns depends on the stored cells.
-fn changes(bound: &BoundTransaction, table: &Table) -> Option<(PartitionUpdate, DeferredChanges)> {
-    let independent = bound.independent.mutations.iter();
+fn changes(
+    bound: &BoundTransaction,
+    branch: &BoundBranch,
+    table: &Table,
+) -> Option<(PartitionUpdate, DeferredChanges)> {
+    let independent = branch.independent.mutations.iter();
     let mut update = independent
         .map(|mutation| mutation.update.clone())
         .reduce(PartitionUpdate::merge);
     let deferred = RefCell::new(DeferredChanges::default());
-    for write in &bound.dependent {
+    for write in &branch.dependent {
         let unread = PriorCells {
             deferred: Some(&deferred),
             ..PriorCells::of_transaction(None)

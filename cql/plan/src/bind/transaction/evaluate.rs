@@ -1,20 +1,22 @@
 //! From the rows that a transaction has read to its result and its mutations.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_mutation::{Mutation, ReadResult};
-use cql_types::{Bound, CqlType, PartitionKey, TableId, compare, length_usize};
+use cql_mutation::{Mutation, PartitionUpdateBuilder, ReadCommand, ReadResult, check_not_null};
+use cql_schema::Table;
+use cql_types::{Bound, CqlType, PartitionKey, TableId, compare, length_u32, length_usize};
 
 use super::calls::WithCalls;
 use super::references::WithReferences;
 use crate::bind::cells::{Disclosure, PriorCells};
 use crate::bind::read::operator as filter_operator;
 use crate::bind::row_sink::RowSink;
-use crate::error::PlanError;
+use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::{
     BindContext, BindValues, Clause, Inputs, Meter, NoRow, OwnedValues, Reference, Term, masked,
-    without_pause,
+    may_be_empty, without_pause,
 };
 use crate::plan::{ReadPlan, ReferenceTest, Selected, TransactionPlan, TransactionResult};
 
@@ -33,9 +35,27 @@ pub struct BoundTransaction {
     pub(super) lets: Vec<Option<usize>>,
     /// The indexes of the results of `SELECT ... FROM`.
     pub(super) selected: Vec<usize>,
+    pub(super) branches: Vec<BoundBranch>,
+}
+
+/// The writes of one branch.
+#[derive(Debug, Default)]
+pub(super) struct BoundBranch {
     /// The mutations that need no read.
     pub(super) independent: Written,
     pub(super) dependent: Vec<DependentWrite>,
+    pub(super) not_null: Vec<NotNullTest>,
+}
+
+/// The rows of one partition that a statement writes without naming all `NOT NULL` columns.
+#[derive(Debug)]
+pub(super) struct NotNullTest {
+    pub(super) table: Arc<Table>,
+    pub(super) key: PartitionKey,
+    /// It names those rows and columns.
+    pub(super) command: ReadCommand,
+    /// The index of the result that has them.
+    pub(super) read: usize,
 }
 
 /// What a statement writes to one partition, if that depends on the reads.
@@ -55,16 +75,18 @@ pub(super) struct Written {
 }
 
 impl Written {
-    pub(super) fn add(&mut self, mutation: Mutation) -> Result<(), PlanError> {
+    /// Returns the bytes that it has added.
+    pub(super) fn add(&mut self, mutation: Mutation) -> Result<usize, PlanError> {
         if mutation.update.is_empty() {
-            return Ok(());
+            return Ok(0);
         }
-        self.bytes += mutation.encoded_len();
+        let bytes = mutation.encoded_len();
+        self.bytes += bytes;
         if self.bytes > TransactionPlan::BYTES_MAX {
             return Err(TransactionPlan::too_many_bytes());
         }
         self.mutations.push(mutation);
-        Ok(())
+        Ok(bytes)
     }
 }
 
@@ -82,11 +104,6 @@ impl Budget {
             "use at most {USED_BYTES_MAX} bytes of its rows, counting each use"
         )))
     }
-}
-
-/// As in Cassandra, a value without bytes is null unless its type has such a value.
-pub(super) const fn may_be_empty(ty: &CqlType) -> bool {
-    matches!(ty, CqlType::Ascii | CqlType::Text | CqlType::Blob)
 }
 
 fn item<T>(items: &[T], index: usize) -> &T {
@@ -111,14 +128,15 @@ impl BoundTransaction {
     /// The bytes of its values, and of the mutations that need no read.
     #[must_use]
     pub fn byte_count(&self) -> usize {
-        self.values.byte_count() + self.independent.bytes
+        let written = self.branches.iter().map(|branch| branch.independent.bytes);
+        self.values.byte_count() + written.sum::<usize>()
     }
 
-    /// Writes the result to `sink`, and returns the mutations; there are none if a condition does not hold. `found` has the result of
-    /// each of the [reads](crate::TransactionKeys::reads).
+    /// Writes the result to `sink`, and returns the mutations; there are none if no branch is taken. `found` has the result of
+    /// each of the [reads](crate::TransactionKeys::reads), and then of each [lookup](crate::TransactionKeys::lookups).
     ///
     /// # Errors
-    /// A function fails, a list index is out of bounds, or a limit is exceeded. Nothing must be written then.
+    /// A function fails, a list index is out of bounds, a constraint is violated, or a limit is exceeded. Nothing must be written then.
     pub fn evaluate<S: RowSink>(
         &self,
         found: &[ReadResult],
@@ -126,10 +144,7 @@ impl BoundTransaction {
     ) -> Result<Vec<Mutation>, PlanError> {
         let budget = &mut Budget::default();
         let values = &self.references(found, budget)?;
-        let (meter, tested) = (
-            &mut Meter::unpaused(),
-            &mut WithCalls::new(values, Clause::Condition),
-        );
+        let meter = &mut Meter::unpaused();
         // Apart from the masks themselves, only conditions compute with values that the client may not see.
         let failed = |error: PlanError| {
             let mut hidden = self.plan.tested_masks();
@@ -139,23 +154,39 @@ impl BoundTransaction {
                 error
             }
         };
-        let mut is_applied = true;
-        for condition in &self.plan.conditions {
-            is_applied = is_applied && self.holds(condition, tested, meter).map_err(failed)?;
-        }
-        self.write_result((found, values), is_applied, budget, meter, sink)?;
-        if is_applied {
-            self.mutations(
-                found,
-                &self.with_calls(values, Clause::Write, meter)?,
-                budget,
-            )
-        } else {
-            Ok(Vec::new())
-        }
+        let taken = self.taken_branch(values, meter).map_err(failed)?;
+        self.write_result((found, values), taken, budget, meter, sink)?;
+        let Some(taken) = taken else {
+            return Ok(Vec::new());
+        };
+        let (branch, values) = (
+            item(&self.branches, taken),
+            &self.with_calls(values, Clause::Write(taken), meter)?,
+        );
+        let mutations = self.mutations(branch, found, values, budget)?;
+        test_not_null(&branch.not_null, &mutations, found)?;
+        Ok(mutations)
     }
 
-    /// Writes the result of a transaction whose conditions have been tested elsewhere.
+    /// The index of the first branch whose conditions hold. Those behind one that does not hold are not evaluated.
+    fn taken_branch(
+        &self,
+        values: &WithReferences<'_>,
+        meter: &mut Meter,
+    ) -> Result<Option<usize>, PlanError> {
+        'branches: for (index, conditions) in self.plan.branches.iter().enumerate() {
+            let tested = &mut WithCalls::new(values, Clause::Condition(index));
+            for condition in conditions {
+                if !self.holds(condition, tested, meter)? {
+                    continue 'branches;
+                }
+            }
+            return Ok(Some(index));
+        }
+        Ok(None)
+    }
+
+    /// Writes the result of a transaction with one branch, whose conditions have been tested elsewhere.
     pub(super) fn write_decided<S: RowSink>(
         &self,
         found: &[ReadResult],
@@ -164,13 +195,19 @@ impl BoundTransaction {
     ) -> Result<(), PlanError> {
         let (budget, meter) = (&mut Budget::default(), &mut Meter::unpaused());
         let values = &self.references(found, budget)?;
-        self.write_result((found, values), is_applied, budget, meter, sink)
+        self.write_result(
+            (found, values),
+            is_applied.then_some(0),
+            budget,
+            meter,
+            sink,
+        )
     }
 
     fn write_result<S: RowSink>(
         &self,
         (found, values): (&[ReadResult], &WithReferences<'_>),
-        is_applied: bool,
+        taken: Option<usize>,
         budget: &mut Budget,
         meter: &mut Meter,
         sink: &mut S,
@@ -179,7 +216,7 @@ impl BoundTransaction {
             TransactionResult::Void => Ok(()),
             TransactionResult::Rows(select) => self.write_rows(select, found, budget, meter, sink),
             TransactionResult::References(columns) => {
-                self.write_references(columns, values, is_applied, meter, sink)
+                self.write_references(columns, values, taken, meter, sink)
             }
         }
     }
@@ -300,7 +337,7 @@ impl BoundTransaction {
         &self,
         columns: &[Selected],
         values: &WithReferences<'_>,
-        is_applied: bool,
+        taken: Option<usize>,
         meter: &mut Meter,
         sink: &mut dyn RowSink,
     ) -> Result<(), PlanError> {
@@ -311,7 +348,11 @@ impl BoundTransaction {
         sink.begin_row();
         for column in columns {
             match column {
-                Selected::Applied => sink.cell(Some(&[is_applied.into()])),
+                Selected::Applied => sink.cell(Some(&[taken.is_some().into()])),
+                Selected::Branch => {
+                    let number = taken.map(|index| length_u32(index + 1).to_be_bytes());
+                    sink.cell(number.as_ref().map(|bytes| &bytes[..]));
+                }
                 Selected::Value(term) => sink.cell(self.value(term, values)?.as_deref()),
             }
         }
@@ -362,16 +403,17 @@ impl BoundTransaction {
 
     fn mutations(
         &self,
+        branch: &BoundBranch,
         found: &[ReadResult],
         values: &dyn BindValues,
         budget: &mut Budget,
     ) -> Result<Vec<Mutation>, PlanError> {
-        let mut written = self.independent.clone();
+        let mut written = branch.independent.clone();
         for DependentWrite {
             statement,
             key,
             read,
-        } in &self.dependent
+        } in &branch.dependent
         {
             let (plan, rows) = (
                 &item(&self.plan.writes, *statement).plan,
@@ -389,4 +431,34 @@ impl BoundTransaction {
         }
         Ok(written.mutations)
     }
+}
+
+/// Tests the rows that result from all writes together, so one statement may set what another leaves out.
+fn test_not_null(
+    tests: &[NotNullTest],
+    mutations: &[Mutation],
+    found: &[ReadResult],
+) -> Result<(), PlanError> {
+    let mut merged = BTreeMap::new();
+    for NotNullTest {
+        table,
+        key,
+        command,
+        read,
+    } in tests
+    {
+        let update = merged.entry((table.id, key)).or_insert_with(|| {
+            let mut builder = PartitionUpdateBuilder::new();
+            for mutation in mutations {
+                if mutation.table == table.id && mutation.key == *key {
+                    builder.add(mutation.update.clone());
+                }
+            }
+            builder.finish()
+        });
+        check_not_null(table, update, command, item(found, *read)).map_err(|error| {
+            PlanError::invalid(error.to_string()).with_code(DiagnosticCode::Constraint)
+        })?;
+    }
+    Ok(())
 }

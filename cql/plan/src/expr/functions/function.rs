@@ -64,6 +64,8 @@ pub(crate) enum Nulls {
     AreValues,
     /// The same, and an unset value counts as null.
     AreOpenEnds,
+    /// The result is the first argument that is not null.
+    AreSkipped,
 }
 
 /// The arguments of a call, and everything else that it may depend on.

@@ -842,6 +842,10 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
                 .flat_map(|table| table.indexes())
                 .any(|index| index.vector().is_some()),
         ),
+        (
+            ClusterFeature::ExtendedTransactions,
+            tables().any(|table| table.indexes().iter().any(cql_schema::Index::ignores_case)),
+        ),
         (ClusterFeature::UserFunctions, !delta.functions.is_empty()),
         (ClusterFeature::TabletMigration, delta.uses_tablet_options()),
         (

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cql_mutation::{ConditionalUpdate, Mutation, ReadResult};
+use cql_mutation::{ConditionalUpdate, Mutation, ReadResult, UniqueLookup};
 use cql_schema::Table;
 use cql_types::{Consistency, HostId, Token};
 use futures_util::future::LocalBoxFuture;
@@ -115,7 +115,7 @@ impl Coordinator {
         Box::pin(async move { strong.run_as_task(transaction, move || bytes).await })
     }
 
-    /// Runs a transaction. `evaluate` gets the result of each read, once for each attempt; see
+    /// Runs a transaction. `evaluate` gets the result of each read and then of each lookup, once for each attempt; see
     /// [`StrongClient::transact`](node_strong::StrongClient::transact) for what it returns.
     /// `request_bytes` measures what `evaluate` holds, if the client disconnects.
     /// The transaction's timeout begins now, but nothing is sent until the future is polled.
@@ -125,12 +125,13 @@ impl Coordinator {
     pub fn transact<T: 'static>(
         &self,
         state: &ShardView,
-        locks: LockSet,
+        (locks, lookups): (LockSet, Vec<UniqueLookup>),
         options: TransactionOptions,
         request_bytes: impl FnOnce() -> usize + 'static,
         mut evaluate: impl FnMut(Vec<ReadResult>) -> (T, Vec<Mutation>) + 'static,
     ) -> LocalBoxFuture<'static, Result<T, CasError>> {
         let read = locks.reads.iter().map(|(table, _)| table);
+        let read = read.chain(lookups.iter().map(|lookup| &lookup.table));
         for table in read.chain(locks.writes.iter().map(|(table, _)| table)) {
             self.local.tracer().note_table(table.id);
         }
@@ -141,9 +142,13 @@ impl Coordinator {
                 let (result, mutations) = evaluate(rows);
                 (result, by_partition(mutations))
             };
-            writer
-                .transact(&locks, context, options.awaits_apply, body)
-                .await
+            if lookups.is_empty() {
+                return writer
+                    .transact(&locks, context, options.awaits_apply, body)
+                    .await;
+            }
+            let locks = (&locks, lookups.as_slice());
+            Box::pin(writer.transact_with_lookups(locks, context, options.awaits_apply, body)).await
         });
         Box::pin(async move {
             let result = strong.run_as_task(transaction, request_bytes).await;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{ConditionalResult, ConditionalUpdate, Mutation, ReadResult};
+use cql_mutation::{ConditionalResult, ConditionalUpdate, Mutation, ReadResult, UniqueLookup};
 use cql_schema::Table;
 use cql_types::{TableId, Token, WriteTime};
 use node_env::{Deadline, NodeClock};
@@ -12,6 +12,7 @@ use node_replica::{LocalShards, RequestContext, Route, WriteCause, WriteError};
 use node_strong::{Interrupted, LockSet, Operation, Outcome, StrongClient, Transaction};
 
 use super::changes::{ViewChanges, Violation, check_rebuilt, read_of_old_rows};
+use super::lookups::Lookups;
 use super::replay::{missed_part, read_stored};
 use crate::cdc::capture_transaction;
 use crate::remote_replicas::RemoteReplicas;
@@ -20,12 +21,14 @@ use crate::remote_replicas::RemoteReplicas;
 type OldRows = (Rc<Route>, ReadResult);
 
 /// What one attempt wants to write to base tables.
-struct Evaluated<T> {
+struct Evaluated<'l, T> {
     result: T,
     /// There is at most one for each partition.
     mutations: Vec<Mutation>,
     /// Those of the only mutation, if they came with its lock.
     old_rows: Option<OldRows>,
+    /// What it has assumed of unique indexes.
+    lookups: Lookups<'l>,
 }
 
 /// Adds the updates of strongly consistent views to the transactions of one shard.
@@ -51,6 +54,29 @@ impl StrongViewWriter {
                 result,
                 mutations,
                 old_rows: None,
+                lookups: Lookups::default(),
+            })
+        };
+        self.run(context, awaits_apply, body).await
+    }
+
+    /// As [`Self::transact`], with reads by unique indexes. Their results follow the others.
+    pub(crate) async fn transact_with_lookups<T>(
+        &self,
+        (locks, lookups): (&LockSet, &[UniqueLookup]),
+        context: RequestContext,
+        awaits_apply: bool,
+        mut evaluate: impl FnMut(Vec<ReadResult>) -> (T, Vec<Mutation>),
+    ) -> Result<T, WriteError> {
+        let body = async |transaction: &mut Transaction| {
+            let mut lookups = Lookups::new(lookups);
+            lookups.check_built(&self.local.state())?;
+            let (result, mutations) = evaluate(lookups.lock_rows(transaction, locks).await?);
+            Ok(Evaluated {
+                result,
+                mutations,
+                old_rows: None,
+                lookups,
             })
         };
         self.run(context, awaits_apply, body).await
@@ -118,7 +144,7 @@ impl StrongViewWriter {
         transaction: &mut Transaction,
         (table, token): (&Table, Token),
         operation: &Operation,
-    ) -> Result<Evaluated<Outcome>, Interrupted> {
+    ) -> Result<Evaluated<'static, Outcome>, Interrupted> {
         let (table, route) = self.current(table)?;
         let (key, update, conditional) = match operation {
             Operation::Write(write) => (&write.key, write.update.clone(), None),
@@ -166,6 +192,7 @@ impl StrongViewWriter {
                 update.map(|update| Mutation::new(&table, key.clone(), update)),
             ),
             old_rows: found.next().map(|rows| (route, rows)),
+            lookups: Lookups::default(),
         })
     }
 
@@ -196,6 +223,7 @@ impl StrongViewWriter {
                     missed.map(|missed| Mutation::new(&table, part.key.clone(), missed)),
                 ),
                 old_rows: None,
+                lookups: Lookups::default(),
             })
         };
         match self.run(context, true, body).await {
@@ -216,11 +244,11 @@ impl StrongViewWriter {
         }
     }
 
-    async fn run<T>(
+    async fn run<'l, T>(
         &self,
         context: RequestContext,
         awaits_apply: bool,
-        mut body: impl AsyncFnMut(&mut Transaction) -> Result<Evaluated<T>, Interrupted>,
+        mut body: impl AsyncFnMut(&mut Transaction) -> Result<Evaluated<'l, T>, Interrupted>,
     ) -> Result<T, WriteError> {
         loop {
             let (mut views, mut is_captured) = (BTreeSet::new(), false);
@@ -229,6 +257,7 @@ impl StrongViewWriter {
                     result,
                     mut mutations,
                     old_rows,
+                    lookups,
                 } = body(transaction).await?;
                 is_captured = self.local.state().captures_any(&mutations);
                 if is_captured {
@@ -241,8 +270,9 @@ impl StrongViewWriter {
                     ))
                     .await?;
                 }
-                if self.has_views(&mutations) {
-                    let updates = self.updates(transaction, &mutations, old_rows, &mut views);
+                if !lookups.is_empty() || self.has_views(&mutations) {
+                    let updates =
+                        self.updates(transaction, (&mutations, old_rows), &lookups, &mut views);
                     match Box::pin(updates).await? {
                         Ok(updates) => mutations.extend(updates),
                         // It follows from rows, which must be confirmed.
@@ -278,11 +308,12 @@ impl StrongViewWriter {
     }
 
     /// Locks the view partitions that mutations change, and returns their updates. It adds the views to `locked`.
+    /// The entries of lookups are locked in the same step, which keeps the order of all locks.
     async fn updates(
         &self,
         transaction: &mut Transaction,
-        mutations: &[Mutation],
-        old_rows: Option<OldRows>,
+        (mutations, old_rows): (&[Mutation], Option<OldRows>),
+        lookups: &Lookups<'_>,
         locked: &mut BTreeSet<TableId>,
     ) -> Result<Result<Vec<Mutation>, Violation>, Interrupted> {
         let affecting = match old_rows {
@@ -290,17 +321,22 @@ impl StrongViewWriter {
             None => self.read_old_rows(transaction, mutations).await?,
         };
         let mut changes = ViewChanges::new(self.clock.expiry_seconds().max(transaction.second()));
-        for (write, (route, old)) in &affecting {
-            if let Err(violation) = changes.derive(route.strong_views(), write, old) {
-                return Ok(Err(violation));
+        let derived = (affecting.iter())
+            .try_for_each(|(write, (route, old))| changes.derive(route.strong_views(), write, old));
+        // A violation counts only if the entries from which it follows are confirmed.
+        let mut locks = LockSet::default();
+        if derived.is_ok() {
+            for index in changes.written_indexes() {
+                check_rebuilt(&self.local.state(), index).map_err(Interrupted::Failed)?;
             }
+            locks = changes.locks();
         }
-        for index in changes.written_indexes() {
-            check_rebuilt(&self.local.state(), index).map_err(Interrupted::Failed)?;
-        }
-        let locks = changes.locks();
         locked.extend(locks.writes.iter().map(|(view, _)| view.id));
-        Ok(changes.finish(transaction.lock(&locks).await?))
+        lookups.add_entry_reads(&mut locks);
+        let mut found = transaction.lock(&locks).await?;
+        lookups.check_built(&self.local.state())?;
+        lookups.confirm(&mut found)?;
+        Ok(derived.and_then(|()| changes.finish(found)))
     }
 
     /// The mutations that affect views, each with the rows that it changes.

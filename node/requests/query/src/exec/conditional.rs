@@ -189,10 +189,13 @@ fn run_transaction(
     let measured = Rc::clone(&parts);
     let request_bytes =
         move || -> usize { measured.iter().map(|part| part.update.encoded_len()).sum() };
-    let running =
-        writing
-            .coordinator
-            .transact(&writing.state, locks, options, request_bytes, evaluate);
+    let running = writing.coordinator.transact(
+        &writing.state,
+        (locks, Vec::new()),
+        options,
+        request_bytes,
+        evaluate,
+    );
     let (reply, shared) = (writing.reply, Rc::clone(shared));
     let masks = reply
         .is_masked

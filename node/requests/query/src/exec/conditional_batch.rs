@@ -39,10 +39,6 @@ pub(super) fn admit(
     writing.check_limits(&mutations)
 }
 
-fn needs_read(update: &ConditionalUpdate) -> bool {
-    !update.conditions.is_empty() || update.has_dependent_changes()
-}
-
 pub(super) fn locks(parts: &[BoundConditional]) -> LockSet {
     let mut locks = LockSet {
         reads: Vec::new(),
@@ -53,7 +49,7 @@ pub(super) fn locks(parts: &[BoundConditional]) -> LockSet {
         locks
             .writes
             .push((Arc::clone(table), table.token(&update.key)));
-        if needs_read(update) {
+        if update.needs_rows() {
             locks.reads.push((Arc::clone(table), update.read.clone()));
         }
     }
@@ -67,7 +63,7 @@ pub(super) fn evaluate(
 ) -> (Decision, Vec<Mutation>) {
     let (mut found, mut mutations, mut failure) = (found.into_iter(), Vec::new(), None);
     for (index, BoundConditional { table, update, .. }) in parts.iter().enumerate() {
-        let rows = if needs_read(update) {
+        let rows = if update.needs_rows() {
             found.next()
         } else {
             Some(ReadResult::default())

@@ -50,7 +50,13 @@ pub(super) fn path_lines(
             let partitions =
                 BTreeSet::from_iter(request.partitions().map(|(table, key)| (table.id, key)));
             let written = request.keys.writes.iter().map(|(table, _)| table.id);
-            vec![transaction_line(state, partitions.len(), written)]
+            // Each lookup locks its entry, and the row that this names.
+            let looked_up = 2 * request.keys.lookups.len();
+            vec![transaction_line(
+                state,
+                partitions.len() + looked_up,
+                written,
+            )]
         }
         Bound::Conditional(_, bound, _) if !bound.others.is_empty() => {
             let others = bound.others.iter().map(|part| part.table.id);

@@ -63,7 +63,8 @@ fn has_only_partition(keys: &TransactionKeys, request: &ForwardedRequest) -> boo
         return false;
     };
     let mut reads = keys.reads.iter().map(|(_, read)| read);
-    table.id == request.table.id
+    keys.lookups.is_empty()
+        && table.id == request.table.id
         && table.token(key) == request.token
         && reads.all(|read| {
             read.table == table.id

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use cql_mutation::{
-    ConditionalUpdate, Mutation, PartitionUpdate, Partitions, ReadResult, ReadStats,
+    ConditionalUpdate, Mutation, PartitionUpdate, Partitions, ReadResult, ReadStats, UniqueLookup,
 };
 use cql_plan::{BoundTransaction, PlanError, RowSink, TransactionKeys, TransactionPlan};
 use cql_protocol::{
@@ -130,6 +130,18 @@ impl TransactionRequest {
                 writing.coordinator.clock(),
             )?;
         }
+        // The row of a lookup is not known yet, so its value stands for its partition.
+        for UniqueLookup {
+            table, index, term, ..
+        } in &self.keys.lookups
+        {
+            writing.clients.rate_limiter.admit(
+                table,
+                RateLimitedOperation::Read,
+                std::iter::once_with(|| index.token(term)),
+                writing.coordinator.clock(),
+            )?;
+        }
         for (table, key) in writes {
             writing
                 .recorder
@@ -150,6 +162,7 @@ impl TransactionRequest {
     fn routing(&self, writing: &WriteExecution) -> Option<Routing> {
         let plan = &self.statement.plan;
         let (table, key) = match plan.select() {
+            Some(_) if !self.keys.lookups.is_empty() => return None,
             Some(_) => self.read_partitions().next()?,
             None => self.partitions().next()?,
         };
@@ -200,6 +213,7 @@ impl TransactionRequest {
         };
         let mut reads = self.read_partitions();
         if !reads.all(|(read_table, read_key)| read_table.id == table.id && read_key == key)
+            || !self.keys.lookups.is_empty()
             || !Coordinator::can_transact_on_leader(state, table)
         {
             return None;
@@ -231,7 +245,14 @@ impl TransactionRequest {
 
     pub(super) fn run(mut self, mut writing: WriteExecution) -> Result<Outcome, ErrorBody> {
         self.admit(&mut writing)?;
-        for (_, command) in &mut self.keys.reads {
+        let lookups = self.keys.lookups.iter_mut().map(|one| &mut one.command);
+        for command in self
+            .keys
+            .reads
+            .iter_mut()
+            .map(|(_, read)| read)
+            .chain(lookups)
+        {
             if must_widen(command, &writing.state) {
                 command.columns.widen_long_ranges();
             }
@@ -355,13 +376,20 @@ pub(super) fn lock_set(keys: TransactionKeys) -> LockSet {
 fn run_with_locks(
     coordinator: &Coordinator,
     state: &ShardView,
-    keys: TransactionKeys,
+    mut keys: TransactionKeys,
     options: TransactionOptions,
     bytes: usize,
     evaluator: Box<Evaluator>,
 ) -> LocalBoxFuture<'static, Result<Evaluated, CasError>> {
     let evaluate = move |found: Vec<ReadResult>| evaluator.evaluate(&found);
-    coordinator.transact(state, lock_set(keys), options, move || bytes, evaluate)
+    let lookups = std::mem::take(&mut keys.lookups);
+    coordinator.transact(
+        state,
+        (lock_set(keys), lookups),
+        options,
+        move || bytes,
+        evaluate,
+    )
 }
 
 /// Makes the response and the mutations of each attempt.

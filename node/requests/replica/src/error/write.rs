@@ -214,6 +214,11 @@ pub enum WriteCause {
     /// A value of this unique index would expire.
     #[error("the values of the unique index {0} cannot expire; write them without a TTL")]
     ExpiringUniqueValue(Box<str>),
+    /// A transaction reads by this unique index, which may lack rows.
+    #[error(
+        "a transaction cannot read by the unique index {0} until it is built; try again later, and see `messina nodetool viewbuildstatus`"
+    )]
+    UniqueIndexNotBuilt(Box<str>),
     /// This unique index lacks restored rows, so it cannot tell whether a value is taken.
     #[error(
         "the unique index {0} takes no values until a restore of its table has ended and the index is rebuilt; try again later, and see `messina nodetool health`"

@@ -165,6 +165,7 @@ mod tests {
         let conditional = Arc::new(ConditionalUpdate {
             is_transaction: false,
             returns_rows: false,
+            tests_not_null: false,
             read: read.clone(),
             key: key.clone(),
             conditions: vec![Condition {
@@ -181,6 +182,7 @@ mod tests {
                 ttl: 0,
                 sign: Sign::Minus,
                 operand: vec![0, 0, 0, 1].into(),
+                default: None,
             }],
             lists: vec![ListChange {
                 statement: 0,

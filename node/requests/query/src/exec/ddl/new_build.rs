@@ -40,6 +40,7 @@ const NAME_TAKEN: &str = "No unique index was created, because another index has
 pub(in crate::exec) struct NewBuild {
     /// The columns, if it is of a unique index.
     unique: Vec<IndexedColumn>,
+    ignores_case: bool,
     /// The keyspace and the table, if it is of an index.
     indexed: Option<(String, String)>,
     login: Option<Login>,
@@ -65,6 +66,7 @@ impl NewBuild {
         };
         Some(Self {
             unique,
+            ignores_case: matches!(change, Change::CreateIndex(create) if create.ignores_case()),
             indexed,
             login: login.cloned(),
         })
@@ -186,10 +188,11 @@ impl NewBuild {
     fn index<'t>(&self, table: &'t Table) -> Option<&'t Index> {
         let columns = self.unique.iter().filter_map(|one| table.column(&one.name));
         let columns = Vec::from_iter(columns.map(Column::id));
-        table
-            .indexes()
-            .iter()
-            .find(|index| index.is_unique() && index.unique == columns)
+        table.indexes().iter().find(|index| {
+            index.is_unique()
+                && index.unique == columns
+                && index.ignores_case() == self.ignores_case
+        })
     }
 
     /// The table of the new unique index and the change that drops it, if rows violate it. Those of a restore never drop it.
