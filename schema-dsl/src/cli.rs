@@ -4,6 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::builder::{PossibleValuesParser, TypedValueParser as _};
 use clap::parser::ValueSource;
@@ -92,6 +93,13 @@ pub fn command() -> Command {
                 "Change a cluster so that it matches the files (`messina schema` only)",
             )
             .arg(flag("allow-destructive").help("Also take steps that lose data or break queries"))
+            .arg(
+                Arg::new("wait")
+                    .long("wait")
+                    .value_name("SECONDS")
+                    .value_parser(value_parser!(u32))
+                    .help("How long to wait for conversions, moves and builds [default: 60 for builds, and for the others until they end or stall for an hour]"),
+            )
             .args(cql_client::args()),
             with_paths("breaking", "Report breaking changes since an older version").args([
                 path("against")
@@ -260,6 +268,9 @@ fn dispatch(
                 },
                 _ => Action::Apply {
                     allow_destructive: arguments.get_flag("allow-destructive"),
+                    wait: arguments
+                        .get_one::<u32>("wait")
+                        .map(|seconds| Duration::from_secs((*seconds).into())),
                 },
             };
             cluster::synchronize(&paths(arguments, "PATH"), action, arguments, console)

@@ -2,14 +2,17 @@
 
 mod apply;
 mod connection;
+mod progress;
 
 use std::io;
+use std::time::Duration;
 
 use clap::ArgMatches;
 
 use crate::console::{Console, Outcome};
 use crate::definition::Schema;
 use crate::diagnostic::{Severity, has_errors};
+use crate::plan::Live;
 use crate::source::Sources;
 use crate::{codes, compile, import, plan};
 use connection::{Connection, Error};
@@ -18,11 +21,11 @@ use connection::{Connection, Error};
 #[derive(Clone, Copy)]
 pub(crate) enum Action {
     /// Print it; with `check`, any difference is a finding.
-    Plan {
-        check: bool,
-    },
+    Plan { check: bool },
     Apply {
         allow_destructive: bool,
+        /// The time limit for what goes on in the background, if it is given.
+        wait: Option<Duration>,
     },
 }
 
@@ -57,19 +60,35 @@ pub(crate) fn synchronize(
             .error("the files declare no keyspace; write `keyspace shop { replication = 3 }`")?;
         return Ok(Outcome::Found);
     }
-    connected(flags, console, async |connection, console| match action {
-        Action::Plan { check } => {
-            let plan = connection.plan(&wanted).await?;
-            write!(console.out, "{plan}")?;
-            let is_fine = plan.is_empty() || (!check && plan.obstacles.is_empty());
-            Ok(if is_fine {
-                Outcome::Fine
-            } else {
-                Outcome::Found
-            })
-        }
-        Action::Apply { allow_destructive } => {
-            apply::apply(connection, &wanted, allow_destructive, console).await
+    connected(flags, console, async |connection, console| {
+        let server = connection.server().await?;
+        let (plan, version) = connection.plan(&wanted, &server).await?;
+        let refusals = plan.diagnostics(&sources);
+        match action {
+            Action::Plan { check } => {
+                write!(console.out, "{plan}")?;
+                console.report(&sources, &refusals)?;
+                let is_fine = plan.is_empty() || (!check && plan.is_possible());
+                Ok(if is_fine {
+                    Outcome::Fine
+                } else {
+                    Outcome::Found
+                })
+            }
+            Action::Apply {
+                allow_destructive,
+                wait,
+            } => {
+                if let Some(refusal) = apply::refusal(&plan, allow_destructive) {
+                    write!(console.out, "{plan}")?;
+                    console.report(&sources, &refusals)?;
+                    console.error(refusal)?;
+                    return Ok(Outcome::Found);
+                }
+                console.report(&sources, &refusals)?;
+                let run = apply::Run::new(connection, &wanted, server, wait);
+                run.apply(plan, version, console).await
+            }
         }
     })
 }
@@ -98,7 +117,7 @@ pub(crate) fn import(
         let mut texts = Vec::new();
         let (mut sources, mut diagnostics) = (Sources::new(), Vec::new());
         for name in &known {
-            let (mut schema, found) = connection
+            let (Live { mut schema, .. }, found) = connection
                 .describe(std::slice::from_ref(name), &mut sources)
                 .await?;
             diagnostics.extend(found);

@@ -3,11 +3,11 @@
 use schema_compiler::clause;
 
 use crate::ast::{Order, Role};
-use crate::definition::{Column, Function, Schema, Table, UserType};
+use crate::definition::{Column, Function, Schema, Table, UserType, signature};
 use crate::model::{
     Annotated, AnnotationKind, Constraint, FunctionKind, Home, Index, Keyspace, Model, View,
 };
-use crate::names::{cql, cql_text, dollar_text};
+use crate::names::{cql, cql_text, dollar_text, qualified};
 use crate::options::{OptionValue, Options};
 
 /// All statements, in an order in which they can be executed; a table's documentation becomes its comment.
@@ -35,11 +35,6 @@ pub fn statements(model: &Model) -> String {
             .map(|(subject, text)| annotation(subject, Some(text))),
     );
     Vec::from_iter(statements.iter().map(|statement| format!("{statement};\n"))).join("\n")
-}
-
-/// `keyspace.name`
-pub(crate) fn qualified(keyspace: &str, name: &str) -> String {
-    format!("{}.{}", cql(keyspace), cql(name))
 }
 
 /// CREATE KEYSPACE. In all these functions, `guard` is empty or `IF NOT EXISTS ` and the semicolon is left out.
@@ -76,22 +71,12 @@ pub(crate) fn user_type(ty: &UserType, guard: &str) -> String {
     let fields = Vec::from_iter(
         ty.fields
             .iter()
-            .map(|(name, ty)| format!("    {} {ty}", cql(name))),
+            .map(|field| format!("    {} {}", cql(&field.name), field.ty)),
     );
     format!(
         "CREATE TYPE {guard}{} (\n{}\n)",
         qualified(&ty.keyspace, &ty.name),
         fields.join(",\n")
-    )
-}
-
-/// `keyspace.name(types)`
-pub(crate) fn signature(function: &Function) -> String {
-    let types = Vec::from_iter(function.parameters.iter().map(ToString::to_string));
-    format!(
-        "{}({})",
-        qualified(&function.keyspace, &function.name),
-        types.join(", ")
     )
 }
 
@@ -247,18 +232,18 @@ pub(crate) fn index(table: &Table, index: &Index, guard: &str) -> String {
         cql(&index.name),
         qualified(&table.keyspace, &table.name)
     );
+    let options = if index.options.is_empty() {
+        String::new()
+    } else {
+        format!("\n    WITH OPTIONS = {}", map(&index.options))
+    };
     match (&index.class, index.kind()) {
-        (None, _) if index.is_unique => format!("CREATE UNIQUE {subject}"),
+        (None, _) if index.is_unique => format!("CREATE UNIQUE {subject}{options}"),
         (None, _) => format!("CREATE {subject}"),
         (Some(class), None) => format!("CREATE {subject} USING {}", cql_text(class)),
-        (Some(class), Some(_)) if index.options.is_empty() => {
-            format!("CREATE CUSTOM {subject} USING {}", cql_text(class))
+        (Some(class), Some(_)) => {
+            format!("CREATE CUSTOM {subject} USING {}{options}", cql_text(class))
         }
-        (Some(class), Some(_)) => format!(
-            "CREATE CUSTOM {subject} USING {}\n    WITH OPTIONS = {}",
-            cql_text(class),
-            map(&index.options)
-        ),
     }
 }
 

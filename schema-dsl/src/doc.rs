@@ -75,7 +75,7 @@ fn function_sections(model: &Model, out: &mut String) {
     }
     for function in &model.functions {
         let function = definition::function(model, function);
-        out.push_str(&format!("\n## `{}`\n", cql::signature(&function)));
+        out.push_str(&format!("\n## `{}`\n", definition::signature(&function)));
         paragraph(&function.doc, out);
         let statement = cql::function(&function, "", "");
         let fence = backticks_around(&statement, 3);
@@ -117,6 +117,7 @@ fn table_section(model: &Model, table: &Table, out: &mut String) {
     if !table.cluster_chooses_id {
         out.push_str(&format!("- Id: `{}`.\n", table.id));
     }
+    out.extend(formerly(&table.former_names).map(|text| format!("- {text}\n")));
     if table.since > 1 {
         out.push_str(&format!("- Since version {}.\n", table.since));
     }
@@ -213,6 +214,11 @@ fn kind(role: Role, order: Order) -> &'static str {
     }
 }
 
+fn formerly(names: &[String]) -> Option<String> {
+    let names = Vec::from_iter(names.iter().map(|name| code(name)));
+    (!names.is_empty()).then(|| format!("It was called {}.", names.join(" or ")))
+}
+
 fn column_line(model: &Model, column: &Column, out: &mut String) {
     let kind = kind(column.role, column.order);
     let optional = if column.optional {
@@ -244,6 +250,7 @@ fn column_line(model: &Model, column: &Column, out: &mut String) {
     if column.is_ttl {
         remarks.push("The row expires at this time.".to_owned());
     }
+    remarks.extend(formerly(&column.former_names));
     if column.since > 1 {
         remarks.push(format!("Since version {}.", column.since));
     }

@@ -14,7 +14,7 @@
 //!                                                  └─► text
 //! ```
 //!
-//! The stages from `lex` to `codegen`, with `fmt` and `breaking`, are the crate `schema-compiler`, which is all that a
+//! `plan` and `breaking` share one comparison, `diff`. The stages from `lex` to `codegen`, with `fmt` and `breaking`, are the crate `schema-compiler`, which is all that a
 //! build script needs. This crate re-exports them and adds the tools.
 //!
 //! Every stage returns `(T, Vec<Diagnostic>)`: what it understood, and everything it found wrong.
@@ -27,8 +27,6 @@
 //! * output is a function of the input text alone: no clock, no environment, no hash order.
 //!
 //! Cost: everything is linear in the text; a hundred tables take a few milliseconds.
-
-pub mod definition;
 
 pub mod cql;
 
@@ -58,5 +56,5 @@ mod console;
 #[doc(inline)]
 pub use schema_compiler::{
     Diagnostic, Severity, Sources, ast, breaking, build, check, codegen, codes, compile,
-    diagnostic, fmt, lex, model, names, options, parse, source,
+    definition, diagnostic, fmt, lex, model, names, options, parse, source,
 };

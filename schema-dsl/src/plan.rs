@@ -1,18 +1,24 @@
 //! The statements that take the schema of a cluster to that of the files.
 //!
 //! A plan depends on the two schemas alone, and on no record of earlier runs. So whatever part of it has been
-//! executed, by whomever, a new plan holds the rest. Statements that add come before those that remove, wherever CQL
-//! allows it, so that a run that fails has destroyed as little as possible.
+//! executed, by whomever, a new plan holds the rest.
+//!
+//! ```text
+//!  live, wanted ─ diff ─► differences ─ drafts ─► statements ─ order ─► sequence ─ parts ─► Plan
+//!                                                                └──── trial ────────┘
+//! ```
+//!
+//! The planner has no rules of what a cluster takes, or when. It tries each statement on a copy of the schema, with
+//! the code that a node runs.
 
-mod annotations;
-mod derived;
-mod functions;
-mod keyspaces;
-mod literals;
-mod properties;
+mod drafts;
+mod order;
+mod parts;
+mod refusal;
+mod script;
+mod server;
 mod steps;
-mod tables;
-mod types;
+mod trial;
 
 use std::collections::BTreeSet;
 
@@ -20,8 +26,15 @@ use crate::codes;
 use crate::definition::Schema;
 use crate::diagnostic::Diagnostic;
 use crate::model::{Home, Model, Partitioner, TableId};
+use crate::source::Sources;
+use drafts::Drafts;
+use trial::Trial;
 
-pub use steps::{Obstacle, Plan, Risk, Server, Step};
+pub use refusal::Refusal;
+pub use schema_compiler::diff::{Obstacle, Risk};
+pub use script::{Part, Plan};
+pub use server::{Live, Product, Server};
+pub use steps::{Step, Task};
 
 /// Is it a keyspace of the database itself?
 pub fn is_system_keyspace(name: &str) -> bool {
@@ -115,26 +128,29 @@ pub fn wanted(model: &Model) -> (Schema, Vec<Diagnostic>) {
 }
 
 /// Compares the keyspaces that `wanted` has; the others of `live` are left alone.
-pub fn plan(live: &Schema, wanted: &Schema, server: &Server) -> Plan {
-    let mut live = live.clone();
-    let is_named = |name: &str| {
-        wanted
-            .keyspaces
-            .iter()
-            .any(|keyspace| keyspace.name == name)
-    };
-    live.types.retain(|ty| is_named(&ty.keyspace));
-    live.tables.retain(|table| is_named(&table.keyspace));
-    live.views.retain(|view| is_named(&view.keyspace));
-
-    let mut plan = Plan::default();
-    keyspaces::compare(&live, wanted, server, &mut plan);
-    types::compare(&live, wanted, &mut plan);
-    functions::compare(&live, wanted, &mut plan);
-    tables::compare(&live, wanted, &mut plan);
-    derived::compare_views(&live, wanted, server, &mut plan);
-    derived::compare_indexes(&live, wanted, &mut plan);
-    annotations::compare(&live, wanted, &mut plan);
-    plan.sort();
+pub fn plan(live: &Live, wanted: &Schema, server: &Server) -> Plan {
+    let Drafts { drafts, obstacles } = Drafts::between(live, wanted, server);
+    if drafts.is_empty() && obstacles.is_empty() {
+        return Plan::default();
+    }
+    let start = Trial::of(live, server);
+    let sequence = order::find(&start, drafts, wanted);
+    let (mut plan, end) = parts::assemble(start, &sequence, server);
+    plan.refusals = refusal::of_stuck(&sequence.stuck, !obstacles.is_empty());
+    plan.obstacles = obstacles;
+    if end.is_exact() && plan.obstacles.is_empty() && plan.refusals.is_empty() {
+        plan.refusals = remaining(&end, wanted, server);
+    }
+    if plan.is_empty() {
+        return Plan::default();
+    }
     plan
+}
+
+/// What the next plan would change again, although all steps have been taken.
+fn remaining(end: &Trial, wanted: &Schema, server: &Server) -> Vec<Refusal> {
+    let (stored, _) = Live::read(Sources::new().add("", ""), end.describe());
+    let drafts = Drafts::between(&stored, wanted, server).drafts;
+    let again = drafts.iter().filter(|draft| end.would_change(draft));
+    again.map(Refusal::stored_differently).collect()
 }

@@ -3,6 +3,7 @@
 import re
 import subprocess
 import uuid
+from contextlib import contextmanager
 from itertools import islice
 from pathlib import Path
 
@@ -209,7 +210,7 @@ def test_destructive_changes_need_the_flag(project):
     project.write(
         project.file.read_text().replace("retired   fax    text", "column fax int?")
     )
-    assert "once had a column fax of type text" in project.run("plan", status=1)
+    assert "Cannot re-add previously dropped column 'fax'" in project.run("plan", status=1)
 
 
 def test_impossible_changes_stop_everything(project):
@@ -236,6 +237,7 @@ def test_runs_may_overlap(project):
         assert project.run("plan") == NO_CHANGES
 
 
+@both
 def test_a_killed_run_is_continued(project):
     project.use("destructive", "old")
     project.run("apply")
@@ -249,15 +251,109 @@ def test_a_killed_run_is_continued(project):
     assert project.run("plan") == NO_CHANGES
 
 
-def test_a_rejected_statement_stops_the_run_before_anything_is_dropped(project):
-    table = "keyspace KS { replication = 1 }\ntable KS.%s {\n%s\npartition id int\n}\n"
-    project.write(table % ("old", ""))
+def declare(project, text):
+    project.write("keyspace KS { replication = 1 }\n" + text.replace("; ", "\n"))
+
+
+ORDERS = """table KS.orders {; partition customer int; clustering day date; column status text?; }
+view KS.by_status of orders {; partition status; clustering day; clustering customer; where "day >= '%s'"; }"""
+
+
+@both
+def test_a_view_is_not_dropped_for_one_that_cannot_be_created(project):
+    declare(project, ORDERS % "2026-01-01")
     project.run("apply")
-    project.write(table % ("new", "options { memtable = trie }"))
-    failure = project.run("apply", "--allow-destructive", status=2)
-    assert "Memtable configuration" in failure
-    assert f"in: CREATE TABLE IF NOT EXISTS {project.keyspace}.new" in failure
-    assert project.cql("SELECT * FROM KS.old") == []
+    before = project.describe()
+    declare(project, ORDERS % "2026-06-31")
+    assert "schema.tables:11:15" in project.run("plan", status=1)
+    assert "error[S0702]" in project.run("apply", "--allow-destructive", status=1)
+    assert project.describe() == before
+
+
+def test_a_unique_index_comes_after_the_option_that_forbids_it(project):
+    table = "table KS.t {; options { transactional_mode = full%s }; partition id int; column email text?; %s}"
+    declare(project, table % (", default_ttl = 30d", ""))
+    project.run("apply")
+    declare(project, table % ("", "index by_email on email unique; "))
+    project.run("apply")
+    assert project.run("plan") == NO_CHANGES
+
+
+def test_a_shorter_ttl_of_changes_needs_the_flag_and_is_breaking(project, schema_dsl):
+    table = "table KS.t {; options { cdc = { enabled = true, ttl = %d } }; partition p int; }"
+    declare(project, table % 604800)
+    project.run("apply")
+    old = project.file.rename(project.file.with_name("old.tables"))
+    declare(project, table % 7)
+    assert "LOSES DATA: captured changes expire after 7 seconds" in project.run("apply", status=1)
+    command = [schema_dsl, "breaking", "--against", old, project.file]
+    compared = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert (compared.returncode, "error[B212]" in compared.stderr) == (1, True)
+
+
+@contextmanager
+def own_project(start, connect, binary, folder, nodes=1, **options):
+    with start(nodes, **options) as cluster:
+        address = f"{cluster.nodes[0].address}:{cluster.nodes[0].port}"
+        with connect(address) as session:
+            yield cluster, Project(binary, address, session, folder)
+
+
+def test_what_only_the_cluster_refuses_leaves_the_schema_as_it_was(start, connect, binary, tmp_path):
+    with own_project(start, connect, binary, tmp_path, minimum_replication_factor_fail_threshold=2) as (_, project):
+        declare(project, ORDERS % "2026-01-01")
+        project.write(project.file.read_text().replace("replication = 1", "replication = 2"))
+        project.run("apply")
+        before = project.describe()
+        # The view is dropped before the guardrail refuses the lower factor.
+        declare(project, ORDERS % "2026-06-30")
+        failure = project.run("apply", "--allow-destructive", status=2)
+        assert f"in: ALTER KEYSPACE {project.keyspace} WITH replication" in failure
+        assert project.describe() == before
+
+
+def test_rows_that_violate_a_new_unique_index_are_named(project):
+    table = "table KS.t {; options { transactional_mode = full }; partition id int; column v int?; %s}"
+    declare(project, table % "")
+    project.run("apply")
+    for key in [1, 2]:
+        project.cql(f"INSERT INTO KS.t (id, v) VALUES ({key}, 7)")
+    declare(project, table % "index by_v on v unique; ")
+    assert f"the build of {project.keyspace}.by_v has stopped" in project.run("apply", status=2)
+    again = project.start("apply", project.file)
+    assert "has stopped" in again.communicate(timeout=TIMEOUT)[1]
+    assert again.returncode == 0
+
+
+def test_a_table_is_converted_made_unique_and_renamed_in_two_runs(start, connect, binary, tmp_path):
+    with own_project(start, connect, binary, tmp_path, nodes=3) as (cluster, project):
+        keyspace = "keyspace KS { replication = 3 }\n"
+        project.write(keyspace + "table KS.users {\npartition id int\ncolumn mail text?\n}")
+        project.run("apply")
+        project.cql("INSERT INTO KS.users (id, mail) VALUES (1, 'a@example.com')")
+        project.write(
+            keyspace + "table KS.people @renamed_from(users) {\noptions { transactional_mode = full }\n"
+            "partition id int\ncolumn email text? @renamed_from(mail)\nindex by_email on email unique\n}"
+        )
+        assert "cannot be one schema change" in project.run("plan")
+        cluster.nodes[2].stop()
+        waiting = project.run("apply", "--allow-destructive", "--wait", "1", status=1)
+        assert f"goes on with the conversion of {project.keyspace}.users" in waiting
+        assert [row.mail for row in project.cql("SELECT mail FROM KS.users")] == ["a@example.com"]
+        cluster.start()
+        project.run("apply", "--allow-destructive")
+        assert [row.id for row in project.cql("SELECT id FROM KS.people WHERE email = 'a@example.com'")] == [1]
+        assert project.run("apply") == NO_CHANGES
+
+
+def test_a_change_of_replication_is_followed_to_its_end(start, connect, binary, tmp_path):
+    with own_project(start, connect, binary, tmp_path, nodes=2) as (_, project):
+        declare(project, "table KS.t {; partition id int; }")
+        project.run("apply")
+        project.write(project.file.read_text().replace("replication = 1", "replication = 2"))
+        run = project.start("apply", project.file)
+        assert f"the change of replication of {project.keyspace}: done" in run.communicate(timeout=TIMEOUT)[1]
+        assert project.run("plan") == NO_CHANGES
 
 
 @both

@@ -1,4 +1,4 @@
-//! The options of tables and views: their names, types, defaults and sub-options.
+//! The options of tables and views: their names, types, defaults, sub-options and risks.
 //!
 //! `cql-schema` checks statements against these tables, and the schema compiler checks files.
 
@@ -6,8 +6,10 @@ pub mod cdc;
 pub mod compaction;
 pub mod compression;
 pub mod defaults;
+mod risk;
 mod rule;
 
+pub use risk::{Risk, When};
 pub use rule::{Rule, SubOption};
 
 /// The type of an option's value.
@@ -59,14 +61,22 @@ pub struct OptionSpec {
     pub kind: OptionKind,
     /// The value of a table that does not set it.
     pub default: DefaultValue,
+    /// Its changes that do harm.
+    pub risks: &'static [Risk],
 }
 
-const fn spec(name: &'static str, kind: OptionKind, default: DefaultValue) -> OptionSpec {
+const fn spec(
+    name: &'static str,
+    kind: OptionKind,
+    default: DefaultValue,
+    risks: &'static [Risk],
+) -> OptionSpec {
     OptionSpec {
         name,
         cql: name,
         kind,
         default,
+        risks,
     }
 }
 
@@ -82,112 +92,148 @@ pub static OPTIONS: [OptionSpec; 24] = [
         "additional_write_policy",
         OptionKind::Text,
         DefaultValue::Text(defaults::ADDITIONAL_WRITE_POLICY),
+        risk::NONE,
     ),
     spec(
         "allow_auto_snapshot",
         OptionKind::Boolean,
         DefaultValue::Boolean(defaults::ALLOW_AUTO_SNAPSHOT),
+        risk::ALLOW_AUTO_SNAPSHOT,
     ),
     spec(
         "bloom_filter_fp_chance",
         OptionKind::Number,
         DefaultValue::Chance(defaults::BLOOM_FILTER_FP_CHANCE),
+        risk::NONE,
     ),
     spec(
         "caching",
         OptionKind::Caching,
         DefaultValue::Map(&defaults::CACHING),
+        risk::NONE,
     ),
     spec(
         "cdc",
         OptionKind::BooleanOrMap,
         DefaultValue::Boolean(false),
+        risk::CDC,
     ),
-    spec("comment", OptionKind::Text, DefaultValue::Text("")),
+    spec(
+        "comment",
+        OptionKind::Text,
+        DefaultValue::Text(""),
+        risk::NONE,
+    ),
     spec(
         "compaction",
         OptionKind::Map,
         DefaultValue::Class(defaults::COMPACTION_CLASS),
+        risk::COMPACTION,
     ),
     spec(
         "compression",
         OptionKind::Map,
         DefaultValue::Class(defaults::COMPRESSION_CLASS),
+        risk::NONE,
     ),
     spec(
         "crc_check_chance",
         OptionKind::Number,
         DefaultValue::Chance(defaults::CRC_CHECK_CHANCE),
+        risk::CRC_CHECK_CHANCE,
     ),
     spec(
         "default_ttl",
         OptionKind::Seconds,
         DefaultValue::Whole(defaults::DEFAULT_TIME_TO_LIVE),
+        risk::DEFAULT_TTL,
     )
     .in_cql("default_time_to_live"),
     spec(
         "gc_grace",
         OptionKind::Seconds,
         DefaultValue::Whole(defaults::GC_GRACE_SECONDS),
+        risk::GC_GRACE,
     )
     .in_cql("gc_grace_seconds"),
     spec(
         "incremental_backups",
         OptionKind::Boolean,
         DefaultValue::Boolean(defaults::INCREMENTAL_BACKUPS),
+        risk::INCREMENTAL_BACKUPS,
     ),
     spec(
         "large_data_guardrails_enabled",
         OptionKind::Boolean,
         DefaultValue::Boolean(defaults::LARGE_DATA_GUARDRAILS_ENABLED),
+        risk::LARGE_DATA_GUARDRAILS,
     ),
     spec(
         "max_index_interval",
         OptionKind::Number,
         DefaultValue::Whole(defaults::MAX_INDEX_INTERVAL),
+        risk::NONE,
     ),
     spec(
         "memtable",
         OptionKind::Text,
         DefaultValue::Text(defaults::MEMTABLE),
+        risk::NONE,
     ),
     spec(
         "memtable_flush_period",
         OptionKind::Milliseconds,
         DefaultValue::Whole(defaults::MEMTABLE_FLUSH_PERIOD_IN_MS),
+        risk::NONE,
     )
     .in_cql("memtable_flush_period_in_ms"),
     spec(
         "min_index_interval",
         OptionKind::Number,
         DefaultValue::Whole(defaults::MIN_INDEX_INTERVAL),
+        risk::NONE,
     ),
     spec(
         "per_partition_rate_limit",
         OptionKind::Map,
         DefaultValue::Map(&[]),
+        risk::RATE_LIMIT,
     ),
     spec(
         "read_repair",
         OptionKind::Text,
         DefaultValue::Text(defaults::READ_REPAIR),
+        risk::READ_REPAIR,
     ),
     spec(
         "speculative_retry",
         OptionKind::Text,
         DefaultValue::Text(defaults::SPECULATIVE_RETRY),
+        risk::NONE,
     ),
     spec(
         "synchronous_updates",
         OptionKind::Boolean,
         DefaultValue::Boolean(true),
+        risk::SYNCHRONOUS_UPDATES,
     ),
-    spec("tablets", OptionKind::Map, DefaultValue::Map(&[])),
-    spec("tombstone_gc", OptionKind::Map, DefaultValue::Map(&[])),
+    spec(
+        "tablets",
+        OptionKind::Map,
+        DefaultValue::Map(&[]),
+        risk::NONE,
+    ),
+    spec(
+        "tombstone_gc",
+        OptionKind::Map,
+        DefaultValue::Map(&[]),
+        risk::TOMBSTONE_GC,
+    ),
     spec(
         "transactional_mode",
         OptionKind::Text,
         DefaultValue::Text(defaults::TRANSACTIONAL_MODE),
+        risk::TRANSACTIONAL_MODE,
     ),
 ];
 

@@ -2,10 +2,11 @@
 //!
 //! Each difference is named by the strongest category that it breaks:
 //! stored bytes (disk), drivers and operators (wire), code that uses the accessors (API), people (documents).
+//! All that CQL sees comes from [`diff`](crate::diff), as in a plan. The other modules add what only the files know.
 
-mod derived;
 mod findings;
 mod frozen;
+mod shared;
 mod tables;
 mod types;
 
@@ -39,8 +40,8 @@ fn differences(old: &Model, new: &Model, level: Category) -> Findings {
         level,
         diagnostics: Vec::new(),
     };
+    shared::compare(old, new, &mut findings);
     tables::compare(old, new, &mut findings);
-    derived::compare(old, new, &mut findings);
     types::compare(old, new, &mut findings);
     findings
 }

@@ -7,6 +7,7 @@ mod cdc;
 mod checker;
 mod constraints;
 mod extensions;
+mod former_names;
 mod functions;
 mod indexes;
 mod keyspaces;
@@ -61,6 +62,7 @@ pub fn check(files: &[ast::File]) -> (Model, Vec<Diagnostic>) {
             views::check(&mut checker, view);
         }
     }
+    former_names::check(&mut checker, &items);
     checker.unused_types();
     (checker.model, checker.diagnostics)
 }

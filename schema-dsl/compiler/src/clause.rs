@@ -76,12 +76,27 @@ pub fn conditions(kinds: &[Kind]) -> Option<Vec<Condition>> {
     kinds.split(is_separator).map(condition).collect()
 }
 
-fn condition(kinds: &[Kind]) -> Option<Condition> {
-    let operator = kinds.iter().position(|kind| match kind {
+/// The condition after a column has been renamed.
+pub(crate) fn renamed(file: FileId, before: &Condition, from: &str, to: &str) -> Option<Condition> {
+    let mut kinds = tokens(file, &before.text)?;
+    for kind in kinds.iter_mut().take_while(|kind| !begins_operator(kind)) {
+        if matches!(kind, Kind::Word(name) | Kind::Name(name) if name == from) {
+            *kind = Kind::Name(to.to_owned());
+        }
+    }
+    condition(&kinds)
+}
+
+fn begins_operator(kind: &Kind) -> bool {
+    match kind {
         Kind::Punct(punct) => matches!(punct, '=' | '<' | '>' | '!'),
         Kind::Word(word) => KEYWORDS.contains(&word.as_str()),
         Kind::Name(_) | Kind::Text(_) => false,
-    })?;
+    }
+}
+
+fn condition(kinds: &[Kind]) -> Option<Condition> {
+    let operator = kinds.iter().position(begins_operator)?;
     let (left, right) = kinds.split_at_checked(operator)?;
     let columns: Vec<String> = left
         .iter()

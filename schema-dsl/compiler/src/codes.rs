@@ -90,7 +90,7 @@ codes! {
         "`consistency` and the choice between tablets and vnodes are fixed when a keyspace is created.\n\
          Declare a new keyspace, and copy the rows."
     B116 "DISK: the transactional mode of the table changed"
-        "`transactional_mode` is fixed when a table is created.\n\
+        "A strongly consistent table cannot become eventually consistent again.\n\
          Declare a new table, and copy the rows."
     B201 "WIRE: a table was removed"
         "Drivers and operators query it by name.\n\
@@ -122,6 +122,12 @@ codes! {
     B211 "WIRE: a table is no longer writable"
         "The statements that operators and tools use to write to it fail from now on.\n\
          Keep the `@writable`, or raise the level if no external client writes to the table."
+    B212 "WIRE: a change loses data or weakens a guarantee"
+        "`plan` marks it as destructive, and `apply` makes it only with `--allow-destructive`.\n\
+         Undo the change, or raise the level once clients and operators are ready for it."
+    B213 "WIRE: a table or column was renamed"
+        "Its data stays, but statements that use the former name fail.\n\
+         Deploy the clients together with the rename, and check with `--level disk`."
     B301 "API: an optional value has become mandatory"
         "Old rows lack it, so reading them becomes a data error; code that passes `Option` no longer compiles.\n\
          Keep the `?`."
@@ -272,6 +278,11 @@ codes! {
     S0227 "an invalid `@companion`"
         "`@companion` declares a row that replicas store in the companion space of each table, such as the Paxos state.\n\
          Its home is `shard_local`, and it has no `space` of its own."
+    S0228 "an invalid `@renamed_from`"
+        "`@renamed_from` lists the former names of an application's table or column, so that `apply` renames it:\n\
+         \x20   column email text? @renamed_from(mail)\n\
+         Nothing else in the files may have or claim such a name, since a plan could not tell whether the rename is done.\n\
+         To swap or reuse names, apply one rename at a time, and remove its attribute before the next."
     S0301 "an unknown type"
         "Valid types are those of CQL, and the tuples, enums and user-defined types of all files that are compiled together."
     S0302 "wrong type arguments"
@@ -303,7 +314,7 @@ codes! {
     S0401 "an invalid version"
         "`@since(n)` names the version that introduced something; versions count from 1."
     S0402 "an unknown attribute"
-        "Attributes are `@since(n)`, `@comment` and `@security_label`, `@writable` and `@companion` for tables,\n\
+        "Attributes are `@since(n)`, `@renamed_from`, `@comment` and `@security_label`, `@writable` and `@companion` for tables,\n\
          and `@extension`, `@on_disk`, `@check`, `@ttl` and masks such as `@mask_default` for columns."
     S0403 "the name of a retired column"
         "A retired name stays reserved: old nodes, backups and files still use it with its old meaning."
@@ -335,7 +346,7 @@ codes! {
          for a frozen collection, `full(c)`. Counters, durations and a sole partition key column cannot be indexed.\n\
          A `unique` index needs a strongly consistent table without a `default_ttl`."
     S0604 "the class of an index"
-        "Classes are `sai`, `sasi` and `vector_index`, and only they have options:\n\
+        "Classes are `sai`, `sasi` and `vector_index`, and only they and `unique` have options:\n\
          \x20   index by_name on name using sai { case_sensitive = false }"
     S0605 "something that a view cannot have"
         "A view has no static columns or counters, and its table has a `gc_grace` above 0."
@@ -347,6 +358,15 @@ codes! {
     S0701 "something that cannot be applied to a cluster"
         "`plan` and `apply` manage the keyspaces that the files declare, which must be those of an application:\n\
          \x20   keyspace shop { replication = 3 }"
+    S0702 "a statement that the cluster would refuse"
+        "`plan` and `apply` first run all statements on a copy of the cluster's schema, with the code of the server.\n\
+         The message is the server's. No order of the statements avoids it, so nothing is changed."
+    S0703 "a statement that Messina would refuse"
+        "Cassandra has things that Messina lacks, such as index classes of plugins, so this is only a warning.\n\
+         `apply` sends the statement, and stops if Cassandra refuses it too."
+    S0704 "a declaration that the cluster would store differently"
+        "After the plan, the cluster would still differ from the files, and each run would repeat a statement.\n\
+         Write the declaration as the message shows it."
     S0801 "an invalid function or aggregate"
         "A function needs a `body`, and an aggregate an `sfunc` of the files, which takes the state and its arguments:\n\
          \x20   function shop.plus(sum int, n int) returns int { body = $$return sum + n;$$ }\n\

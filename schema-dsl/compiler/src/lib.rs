@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  *.tables ─ lex ─ parse ─► ast::File ─ check ─► model::Model ─┬─ codegen   Rust accessors
-//!                    └──────── fmt ─► text                      └─ breaking  old model against new
+//!                    └──────── fmt ─► text                      └─ breaking  old model against new, by way of diff
 //! ```
 //!
 //! The build script of the system tables calls [`build`], so an edit here rebuilds most of the node.
@@ -17,7 +17,10 @@ pub mod check;
 pub mod clause;
 pub mod codegen;
 pub mod codes;
+pub mod definition;
 pub mod diagnostic;
+#[doc(hidden)]
+pub mod diff;
 pub mod fmt;
 pub mod lex;
 pub mod model;

@@ -214,6 +214,8 @@ pub struct Table {
     pub is_writable: bool,
     /// Whether its rows are stored in the companion spaces of other tables, so that no schema lists it.
     pub is_companion: bool,
+    /// What it was called before, by `@renamed_from`.
+    pub former_names: Vec<String>,
     /// Its name in the text.
     pub span: Span,
 }
@@ -256,6 +258,13 @@ impl Table {
         table
     }
 
+    /// The column that an older version has under that name, even if it is retired.
+    pub(crate) fn column_once_called(&self, name: &str) -> Option<&Column> {
+        self.columns
+            .iter()
+            .find(|column| column.name == name || column.former_names.iter().any(|one| one == name))
+    }
+
     /// The column of that name, unless it is retired.
     pub fn column(&self, name: &str) -> Option<&Column> {
         self.columns
@@ -287,6 +296,8 @@ pub struct Column {
     pub constraints: Vec<Constraint>,
     /// Does it say when its row expires?
     pub is_ttl: bool,
+    /// What it was called before, by `@renamed_from`.
+    pub former_names: Vec<String>,
     /// The version that introduced it.
     pub since: u32,
     /// Under which number values are stored; columns of the key have none.
@@ -403,6 +414,14 @@ impl Model {
             .find(|table| table.keyspace == keyspace && table.name == name)
     }
 
+    /// The table that an older version has under that name.
+    pub(crate) fn table_once_called(&self, keyspace: &str, name: &str) -> Option<&Table> {
+        self.tables.iter().find(|table| {
+            table.keyspace == keyspace
+                && (table.name == name || table.former_names.iter().any(|one| one == name))
+        })
+    }
+
     /// A view as readers see it.
     pub(crate) fn view_as_table(&self, view: &View) -> Option<Table> {
         let base = self.table(&view.keyspace, &view.base)?;
@@ -424,6 +443,7 @@ impl Model {
             name: view.name.clone(),
             doc: view.doc.clone(),
             span: view.span,
+            former_names: Vec::new(),
             columns: named.chain(others.cloned()).collect(),
             ..base.clone()
         })

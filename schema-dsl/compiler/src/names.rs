@@ -35,6 +35,11 @@ pub fn cql(name: &str) -> String {
     }
 }
 
+/// `keyspace.name` as CQL writes it.
+pub fn qualified(keyspace: &str, name: &str) -> String {
+    format!("{}.{}", cql(keyspace), cql(name))
+}
+
 /// The name as the language writes it: quoted only where it is not plain.
 pub fn dsl(name: &str) -> String {
     if is_plain(name) {

@@ -1,6 +1,7 @@
 //! The properties of a table: what they are called here and in CQL, and what values they take.
 
 mod normal;
+mod risks;
 mod rules;
 mod values;
 
@@ -14,6 +15,7 @@ pub use cql_spec::options::cdc::{CdcOptions, LOG_SUFFIX};
 pub use cql_spec::options::{OPTIONS, OptionKind, OptionSpec};
 #[doc(hidden)]
 pub use normal::{effective, is_same, without_defaults};
+pub(crate) use risks::harms;
 pub(crate) use rules::{BOOLEAN, Rule, check_entry, for_clusters_only};
 pub use values::{OptionValue, Options};
 

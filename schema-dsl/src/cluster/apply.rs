@@ -1,102 +1,163 @@
 //! Executes a plan, without a lock and without a record of its own.
 //!
-//! The schema is read again before each destructive step, after each failure, and at the end. So a step that another
-//! run has taken is skipped, and a run that was interrupted is continued by the next.
+//! On Messina, each part of a plan is one schema batch, which commits only on the schema that was planned against.
+//! Elsewhere the statements go one by one, and the schema is read again before each destructive one. After a batch, after
+//! a failure and at the end, a new plan holds the rest. So a step that another run has taken is skipped, and a run that
+//! was interrupted is continued by the next.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::connection::{Connection, Error};
+use super::connection::{Connection, Error, Failure};
+use super::progress::{self, End};
 use crate::console::{Console, Outcome};
 use crate::definition::Schema;
 use crate::names::printable;
-use crate::plan::{Plan, Step};
+use crate::plan::{Part, Plan, Server, Step, Task};
 
 /// A statement can fail for a passing cause, and another run can drop what this one has just built.
 const ATTEMPTS_MAX: u32 = 3;
 
+/// The version of the schema also changes with each statement on another keyspace.
+const CONFLICTS_MAX: u32 = 50;
+
 /// Before a failed statement is sent again.
 const PAUSE: Duration = Duration::from_millis(200);
 
-pub(super) async fn apply(
-    connection: &Connection,
-    wanted: &Schema,
-    allow_destructive: bool,
-    console: &mut Console<'_>,
-) -> Result<Outcome, Error> {
-    let first = connection.plan(wanted).await?;
-    let refusal = if !first.obstacles.is_empty() {
+/// Why a plan is not begun.
+pub(super) fn refusal(plan: &Plan, allow_destructive: bool) -> Option<&'static str> {
+    if !plan.obstacles.is_empty() {
         Some("nothing was changed, because CQL cannot make the changes that are marked IMPOSSIBLE")
-    } else if !allow_destructive && first.steps.iter().any(Step::is_destructive) {
+    } else if !plan.is_possible() {
+        Some("nothing was changed, because the plan would fail as shown above")
+    } else if !allow_destructive && plan.steps.iter().any(Step::is_destructive) {
         Some(
             "nothing was changed, because the plan has destructive steps; check them, and run this again with --allow-destructive",
         )
     } else {
         None
-    };
-    if let Some(refusal) = refusal {
-        write!(console.out, "{first}")?;
-        console.error(refusal)?;
-        return Ok(Outcome::Found);
     }
-    let mut run = Run {
-        connection,
-        wanted,
-        attempts: BTreeMap::new(),
-        executed: Vec::new(),
-    };
-    let mut plan = first.clone();
-    while !plan.is_empty() {
-        if !run.may_follow(&plan, &first) {
-            write!(console.out, "{plan}")?;
-            console.error(
-                "the cluster still differs from the files, as shown above. A change of replication is still running, \
-                 which a warning above says how to follow, or someone else has changed the schema, \
-                 or the cluster spells a value in another way, which `import` shows",
-            )?;
-            return Ok(Outcome::Found);
-        }
-        let failure = run.execute(&plan, console).await?;
-        plan = connection.plan(wanted).await?;
-        if let Some((step, cause)) = failure.filter(|(step, _)| plan.has(step)) {
-            if run.is_exhausted(&step) {
-                console.error(&format!(
-                    "{cause}\nin: {};\n{} executed before; correct the cause and run this again to continue",
-                    step.statement,
-                    run.count()
-                ))?;
-                return Ok(Outcome::Impossible);
-            }
-            tokio::time::sleep(PAUSE).await;
-        }
-    }
-    if first.is_empty() {
-        write!(console.out, "{first}")?;
-    } else {
-        writeln!(
-            console.out,
-            "-- {} executed. The cluster matches the files.",
-            run.count()
-        )?;
-    }
-    Ok(Outcome::Fine)
 }
 
-struct Run<'a> {
+pub(super) struct Run<'a> {
     connection: &'a Connection,
     wanted: &'a Schema,
+    server: Server,
+    wait: Option<Duration>,
     /// How often each statement was sent.
     attempts: BTreeMap<String, u32>,
     /// Those that succeeded.
     executed: Vec<String>,
+    /// How many batches found another schema than they were planned for.
+    conflicts: u32,
+    /// The builds that this run has begun.
+    builds: Vec<Task>,
 }
 
-impl Run<'_> {
+/// How an attempt at a plan has ended.
+enum Attempt {
+    /// A new plan says what is left.
+    Made,
+    /// This step has failed, or the batch that begins with it.
+    Failed(Step, String),
+    /// The run ends, and has said why.
+    Ended(Outcome),
+}
+
+impl<'a> Run<'a> {
+    pub(super) fn new(
+        connection: &'a Connection,
+        wanted: &'a Schema,
+        server: Server,
+        wait: Option<Duration>,
+    ) -> Self {
+        Self {
+            connection,
+            wanted,
+            server,
+            wait,
+            attempts: BTreeMap::new(),
+            executed: Vec::new(),
+            conflicts: 0,
+            builds: Vec::new(),
+        }
+    }
+
+    /// `version` is that of the schema for which `first` was made.
+    pub(super) async fn apply(
+        mut self,
+        first: Plan,
+        mut version: String,
+        console: &mut Console<'_>,
+    ) -> Result<Outcome, Error> {
+        let (mut plan, mut has_warned) = (first.clone(), false);
+        while !plan.is_empty() {
+            if !self.may_follow(&plan, &first) {
+                write!(console.out, "{plan}")?;
+                console.error(
+                    "the cluster still differs from the files, as shown above. A change of replication is still running, \
+                     which a warning above says how to follow, or someone else has changed the schema, \
+                     or the cluster spells a value in another way, which `import` shows",
+                )?;
+                return Ok(Outcome::Found);
+            }
+            if let Some(caveat) = plan.caveat().filter(|_| !has_warned) {
+                writeln!(console.problems, "note: {}", printable(&caveat))?;
+                has_warned = true;
+            }
+            let attempt = match plan.parts.first() {
+                Some(part) => self.commit(&plan, part, &version, console).await?,
+                None => self.execute(&plan, console).await?,
+            };
+            let failure = match attempt {
+                Attempt::Made => None,
+                Attempt::Failed(step, cause) => Some((step, cause)),
+                Attempt::Ended(outcome) => return Ok(outcome),
+            };
+            if failure.is_some() {
+                tokio::time::sleep(PAUSE).await;
+            }
+            (plan, version) = self.connection.plan(self.wanted, &self.server).await?;
+            if let Some((_, cause)) =
+                failure.filter(|(step, _)| plan.has(step) && self.is_exhausted(step))
+            {
+                return self.fail(&cause, console);
+            }
+        }
+        let outcome = progress::follow_builds(
+            self.connection,
+            self.wanted,
+            &self.builds,
+            &self.server,
+            self.wait,
+            console,
+        )
+        .await?;
+        if first.is_empty() {
+            write!(console.out, "{first}")?;
+        } else {
+            writeln!(
+                console.out,
+                "-- {} executed. The cluster matches the files.",
+                self.count()
+            )?;
+        }
+        Ok(outcome)
+    }
+
     fn count(&self) -> String {
         match self.executed.len() {
             1 => "1 statement".to_owned(),
             many => format!("{many} statements"),
         }
+    }
+
+    fn fail(&self, cause: &str, console: &mut Console<'_>) -> Result<Outcome, Error> {
+        let count = self.count();
+        console.error(&format!(
+            "{cause}\n{count} executed before; correct the cause and run this again to continue"
+        ))?;
+        Ok(Outcome::Impossible)
     }
 
     fn is_exhausted(&self, step: &Step) -> bool {
@@ -114,35 +175,125 @@ impl Run<'_> {
         let is_allowed = |step: &Step| {
             !step.is_destructive() || (is_covered(step) && !self.executed.contains(&step.statement))
         };
-        plan.obstacles.is_empty()
+        plan.is_possible()
             && plan
                 .steps
                 .iter()
                 .all(|step| is_allowed(step) && !self.is_exhausted(step))
     }
 
-    /// Takes the steps until one fails, which is returned with the cause, or is no longer needed.
-    async fn execute(
-        &mut self,
-        plan: &Plan,
-        console: &mut Console<'_>,
-    ) -> Result<Option<(Step, String)>, Error> {
-        for step in &plan.steps {
-            if step.is_destructive() && !self.connection.plan(self.wanted).await?.has(step) {
-                return Ok(None);
-            }
+    fn count_attempt(&mut self, steps: &[Step]) {
+        for step in steps {
             *self.attempts.entry(step.statement.clone()).or_default() += 1;
-            let warnings = match self.connection.execute(&step.statement).await {
-                Ok(warnings) => warnings,
-                Err(cause) => return Ok(Some((step.clone(), cause))),
-            };
+        }
+    }
+
+    async fn succeed(
+        &mut self,
+        steps: &[Step],
+        warnings: &[String],
+        console: &mut Console<'_>,
+    ) -> Result<(), Error> {
+        self.count_attempt(steps);
+        for step in steps {
             self.executed.push(step.statement.clone());
             writeln!(console.out, "{step}")?;
-            for warning in warnings {
-                writeln!(console.problems, "warning: {}", printable(&warning))?;
-            }
-            self.connection.await_agreement().await?;
         }
-        Ok(None)
+        for warning in warnings {
+            writeln!(console.problems, "warning: {}", printable(warning))?;
+        }
+        self.connection.await_agreement().await
     }
+
+    /// Takes the steps until one fails, or is no longer needed.
+    async fn execute(&mut self, plan: &Plan, console: &mut Console<'_>) -> Result<Attempt, Error> {
+        for step in &plan.steps {
+            if step.is_destructive()
+                && !self
+                    .connection
+                    .plan(self.wanted, &self.server)
+                    .await?
+                    .0
+                    .has(step)
+            {
+                break;
+            }
+            let steps = std::slice::from_ref(step);
+            match self.connection.execute(&step.statement).await {
+                Ok(warnings) => self.succeed(steps, &warnings, console).await?,
+                Err(Failure { cause, .. }) => {
+                    self.count_attempt(steps);
+                    return Ok(Attempt::Failed(
+                        step.clone(),
+                        format!("{cause}\nin: {};", step.statement),
+                    ));
+                }
+            }
+        }
+        Ok(Attempt::Made)
+    }
+
+    /// Commits the first part of a plan, and waits for the conversions and moves that it begins.
+    async fn commit(
+        &mut self,
+        plan: &Plan,
+        part: &Part,
+        version: &str,
+        console: &mut Console<'_>,
+    ) -> Result<Attempt, Error> {
+        let Some(steps @ [first, ..]) = plan.steps.get(..part.length) else {
+            unreachable!("a part has some of the steps of its plan")
+        };
+        let statements =
+            String::from_iter(steps.iter().map(|step| format!("{};\n", step.statement)));
+        let batch = format!("BEGIN SCHEMA BATCH IF VERSION = {version}\n{statements}APPLY BATCH");
+        let Failure { cause, is_refusal } = match self.connection.execute(&batch).await {
+            Ok(warnings) => {
+                self.succeed(steps, &warnings, console).await?;
+                return self.follow(part, console).await;
+            }
+            Err(failure) => failure,
+        };
+        if !is_refusal {
+            self.count_attempt(steps);
+            return Ok(Attempt::Failed(first.clone(), cause));
+        }
+        if cause.contains("errors#schema-changed") && self.conflicts < CONFLICTS_MAX {
+            self.conflicts += 1;
+            return Ok(Attempt::Failed(first.clone(), cause));
+        }
+        // The size depends on the tablets that new tables get, which only the cluster knows.
+        if cause.contains("bytes in the Raft log") && steps.len() > 1 {
+            self.server.statements_max = steps.len() / 2;
+            return Ok(Attempt::Made);
+        }
+        let refused = refused_step(&cause, steps).map(|step| format!("\nin: {};", step.statement));
+        let cause = format!(
+            "{cause}{}\nno statement of this schema change has taken effect",
+            refused.unwrap_or_default()
+        );
+        self.fail(&cause, console).map(Attempt::Ended)
+    }
+
+    async fn follow(&mut self, part: &Part, console: &mut Console<'_>) -> Result<Attempt, Error> {
+        let (builds, others): (Vec<Task>, Vec<Task>) =
+            part.tasks.iter().cloned().partition(Task::is_build);
+        self.builds.extend(builds);
+        Ok(
+            match progress::follow(self.connection, &others, self.wait, console).await? {
+                End::Done => Attempt::Made,
+                End::Failed(cause) => Attempt::Ended(self.fail(&cause, console)?),
+                End::Running(tasks) => {
+                    console.error(&format!("the cluster does not match the files yet, and goes on with {tasks}; run this again to continue"))?;
+                    Attempt::Ended(Outcome::Found)
+                }
+            },
+        )
+    }
+}
+
+/// The statement that the error of a batch names by its number.
+fn refused_step<'s>(cause: &str, steps: &'s [Step]) -> Option<&'s Step> {
+    let (number, _) = cause.strip_prefix("Statement ")?.split_once(' ')?;
+    steps.get(number.parse::<usize>().ok()?.checked_sub(1)?)
 }

@@ -1,20 +1,22 @@
 //! Reads the schema of a cluster, as DESCRIBE prints it, and executes statements.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use clap::ArgMatches;
 use cql_client::{Environment, Options, describe_failure, described};
 use scylla::client::session::Session;
+use scylla::deserialize::row::DeserializeRow;
+use scylla::errors::{DbError, ExecutionError, RequestAttemptError};
 use scylla::policies::load_balancing::{NodeIdentifier, SingleTargetLoadBalancingPolicy};
 use scylla::statement::Statement;
 use scylla::value::{CqlValue, Row};
 
 use crate::definition::Schema;
 use crate::diagnostic::{Diagnostic, has_errors, render};
-use crate::plan::{self, Plan, Server};
+use crate::names;
+use crate::plan::{self, Live, Plan, Product, Server};
 use crate::source::Sources;
-use crate::{import, names};
 
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Error {
@@ -22,6 +24,8 @@ pub(super) enum Error {
     Connect(#[from] cql_client::Error),
     #[error("cannot read the schema with `{query}`: {cause}")]
     Read { query: String, cause: String },
+    #[error("cannot read `{query}`: {cause}")]
+    Unauthorized { query: String, cause: String },
     #[error("the cluster has a schema that cannot be compared with the files:\n{0}")]
     Unreadable(String),
     #[error(
@@ -36,7 +40,27 @@ pub(super) struct Connection {
     session: Session,
     /// The node that gets all requests.
     coordinator: Option<NodeIdentifier>,
-    server: Server,
+}
+
+/// A statement that has not succeeded.
+pub(super) struct Failure {
+    pub(super) cause: String,
+    /// Whether the server has answered that it does not take it. Otherwise it may have taken effect.
+    pub(super) is_refusal: bool,
+}
+
+fn db_error(error: &ExecutionError) -> Option<&DbError> {
+    match error {
+        ExecutionError::LastAttemptError(RequestAttemptError::DbError(error, _)) => Some(error),
+        _ => None,
+    }
+}
+
+fn unread(query: &str, cause: String) -> Error {
+    Error::Read {
+        query: query.to_owned(),
+        cause,
+    }
 }
 
 impl Connection {
@@ -61,21 +85,47 @@ impl Connection {
             .filter(|node| node.is_connected())
             .map(|node| node.host_id)
             .min();
-        let data_centers: BTreeSet<String> = nodes
-            .iter()
-            .filter_map(|node| node.datacenter.clone())
-            .collect();
-        let mut connection = Self {
+        Ok(Self {
             session,
             coordinator: first.map(NodeIdentifier::HostId),
-            server: Server {
-                data_centers: data_centers.into_iter().collect(),
-                is_cassandra: false,
-            },
+        })
+    }
+
+    /// What kind of cluster this is.
+    pub(super) async fn server(&self) -> Result<Server, Error> {
+        let has = async |keyspace: &str, table: &str| {
+            let query = format!(
+                "SELECT table_name FROM system_schema.tables WHERE keyspace_name = '{keyspace}' AND table_name = '{table}'"
+            );
+            Ok::<_, Error>(!self.texts(&query).await?.is_empty())
         };
-        let query = "SELECT table_name FROM system_schema.tables WHERE keyspace_name = 'system_schema' AND table_name = 'scylla_keyspaces'";
-        connection.server.is_cassandra = connection.texts(query).await?.is_empty();
-        Ok(connection)
+        let product = if !has("system_schema", "scylla_keyspaces").await? {
+            Product::Cassandra
+        } else if !has("system", "messina_view_builds").await? {
+            Product::Scylla
+        } else {
+            // The empty batch changes nothing. If it fails for a passing cause, the node has at least understood it.
+            match self.execute("BEGIN SCHEMA BATCH APPLY BATCH").await {
+                Err(failure) if failure.is_refusal => Product::OlderMessina,
+                Ok(_) | Err(_) => Product::Messina,
+            }
+        };
+        let nodes = self.nodes();
+        let data_centers = BTreeSet::from_iter(nodes.values().cloned());
+        Ok(Server {
+            data_centers: data_centers.into_iter().collect(),
+            has_several_nodes: nodes.len() > 1,
+            ..Server::of(product)
+        })
+    }
+
+    /// The data center of each node, by its host ID.
+    pub(super) fn nodes(&self) -> BTreeMap<u128, String> {
+        let state = self.session.get_cluster_state();
+        let nodes = state.get_nodes_info().iter();
+        nodes
+            .filter_map(|node| Some((node.host_id.as_u128(), node.datacenter.clone()?)))
+            .collect()
     }
 
     fn statement(&self, text: &str) -> Statement {
@@ -88,24 +138,39 @@ impl Connection {
         statement
     }
 
-    /// The last column of each row. Not paged, because DESCRIBE fails if the schema changes between two pages.
-    async fn texts(&self, query: &str) -> Result<Vec<String>, Error> {
-        let failure = |cause: String| Error::Read {
-            query: query.to_owned(),
-            cause,
-        };
+    /// Not paged, because DESCRIBE fails if the schema changes between two pages.
+    pub(super) async fn rows<R>(&self, query: &str) -> Result<Vec<R>, Error>
+    where
+        R: for<'frame> DeserializeRow<'frame, 'frame>,
+    {
+        let failure = |cause: String| unread(query, cause);
         let result = self.session.query_unpaged(self.statement(query), ()).await;
-        let result = result.map_err(|error| failure(describe_failure(&error)))?;
+        let result = result.map_err(|error| {
+            let cause = describe_failure(&error);
+            if db_error(&error) == Some(&DbError::Unauthorized) {
+                Error::Unauthorized {
+                    query: query.to_owned(),
+                    cause,
+                }
+            } else {
+                failure(cause)
+            }
+        })?;
         let result = result
             .into_rows_result()
             .map_err(|error| failure(error.to_string()))?;
-        let rows = result
-            .rows::<Row>()
-            .map_err(|error| failure(error.to_string()))?;
-        rows.map(|row| match row.map(|mut row| row.columns.pop()) {
-            Ok(Some(Some(CqlValue::Text(text)))) => Ok(text),
-            Ok(_) => Err(failure("a row does not end in text".to_owned())),
-            Err(error) => Err(failure(error.to_string())),
+        let rows = result.rows().map_err(|error| failure(error.to_string()))?;
+        rows.map(|row| row.map_err(|error| failure(error.to_string())))
+            .collect()
+    }
+
+    /// The last column of each row.
+    pub(super) async fn texts(&self, query: &str) -> Result<Vec<String>, Error> {
+        let rows = self.rows::<Row>(query).await?.into_iter();
+        rows.map(|mut row| match row.columns.pop() {
+            Some(Some(CqlValue::Text(text))) => Ok(text),
+            Some(Some(CqlValue::Uuid(id))) => Ok(id.to_string()),
+            _ => Err(unread(query, "a row does not end in text".to_owned())),
         })
         .collect()
     }
@@ -124,7 +189,7 @@ impl Connection {
         &self,
         keyspaces: &[String],
         sources: &mut Sources,
-    ) -> Result<(Schema, Vec<Diagnostic>), Error> {
+    ) -> Result<(Live, Vec<Diagnostic>), Error> {
         let mut script = String::new();
         for name in keyspaces {
             let query = format!("DESCRIBE KEYSPACE {} WITH INTERNALS", names::cql(name));
@@ -136,12 +201,20 @@ impl Connection {
             );
         }
         let file = sources.add(format!("(DESCRIBE {})", keyspaces.join(", ")), &script);
-        Ok(import::read(file, &script))
+        Ok(Live::read(file, script))
     }
 
-    /// The plan for the schema that all nodes have now.
-    pub(super) async fn plan(&self, wanted: &Schema) -> Result<Plan, Error> {
+    /// The plan for the schema that all nodes have now, and the version of that schema.
+    pub(super) async fn plan(
+        &self,
+        wanted: &Schema,
+        server: &Server,
+    ) -> Result<(Plan, String), Error> {
         self.await_agreement().await?;
+        // The version is read first, so a change during the other reads makes it stale, and no batch commits.
+        let query = "SELECT schema_version FROM system.local WHERE key = 'local'";
+        let version = self.texts(query).await?.pop();
+        let version = version.ok_or_else(|| unread(query, "there is no row".to_owned()))?;
         let mut names = self.keyspaces().await?;
         names.retain(|name| {
             wanted
@@ -150,20 +223,48 @@ impl Connection {
                 .any(|keyspace| keyspace.name == *name)
         });
         let mut sources = Sources::new();
-        let (live, diagnostics) = self.describe(&names, &mut sources).await?;
+        let (mut live, diagnostics) = self.describe(&names, &mut sources).await?;
         if has_errors(&diagnostics) {
             return Err(Error::Unreadable(render(&sources, &diagnostics)));
         }
-        Ok(plan::plan(&live, wanted, &self.server))
+        if server.product == Product::Messina {
+            live.converting = self.converting().await?;
+        }
+        Ok((plan::plan(&live, wanted, server), version))
     }
 
-    /// Gives the server's warnings, or the cause of the failure.
-    pub(super) async fn execute(&self, statement: &str) -> Result<Vec<String>, String> {
+    /// The tables whose conversions have not ended, as far as the role may know.
+    async fn converting(&self) -> Result<Vec<(String, String)>, Error> {
+        let query = "SELECT keyspace_name, table_name, state FROM system.table_conversions";
+        let rows = match self.rows::<(String, String, String)>(query).await {
+            Err(Error::Unauthorized { .. }) => Vec::new(),
+            rows => rows?,
+        };
+        let open = rows
+            .into_iter()
+            .filter(|(.., state)| state != "done" && state != "failed");
+        Ok(open.map(|(keyspace, table, _)| (keyspace, table)).collect())
+    }
+
+    /// Gives the server's warnings.
+    pub(super) async fn execute(&self, statement: &str) -> Result<Vec<String>, Failure> {
         let result = self
             .session
             .query_unpaged(self.statement(statement), ())
             .await;
-        let result = result.map_err(|error| describe_failure(&error))?;
+        let result = result.map_err(|error| Failure {
+            cause: describe_failure(&error),
+            is_refusal: matches!(
+                db_error(&error),
+                Some(
+                    DbError::SyntaxError
+                        | DbError::Invalid
+                        | DbError::ConfigError
+                        | DbError::Unauthorized
+                        | DbError::AlreadyExists { .. }
+                )
+            ),
+        })?;
         Ok(result.warnings().map(str::to_owned).collect())
     }
 

@@ -16,7 +16,7 @@ pub(super) fn set(
 ) -> Imported<()> {
     let target = target(reader, &written.target, schema)?;
     let text = written.text.node.as_deref().map(str::to_owned);
-    if !schema.has(&target) {
+    if schema.place(&target).is_none() {
         let message = format!(
             "{} is not created before this statement",
             cql::annotated(&target)
@@ -64,7 +64,7 @@ fn target(
                 |name: &str| Annotated::Field(keyspace.clone(), ty.clone(), name.to_owned());
             // Cassandra's DESCRIBE leaves the quotes of the name out.
             Some(field(name.as_str()))
-                .filter(|folded| schema.has(folded))
+                .filter(|folded| schema.place(folded).is_some())
                 .unwrap_or_else(|| field(name.span.text(reader.statement)))
         }
     })

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schema_compiler::clause;
 
 use crate::ast::{self, Order, Role};
-use crate::definition::{Column, Function, Schema, Table, Type, UserType};
+use crate::definition::{Column, Field, Function, Schema, Table, Type, UserType};
 use crate::model::{
     Annotated, AnnotationKind, Condition, Constraint, FunctionKind, Index, IndexPart, Keyspace,
     Mask, TableId, View,
@@ -38,8 +38,8 @@ fn annotations(schema: &Schema, target: &Annotated) -> String {
     let attributes = AnnotationKind::ALL.into_iter().filter_map(|kind| {
         let text = schema.annotations.get(&(target.clone(), kind))?;
         schema
-            .has(target)
-            .then(|| format!(" @{}({})", kind.keyword(), dsl_text(text)))
+            .place(target)
+            .map(|_| format!(" @{}({})", kind.keyword(), dsl_text(text)))
     });
     attributes.collect()
 }
@@ -73,15 +73,19 @@ fn keyspace(schema: &Schema, keyspace: &Keyspace) -> String {
 }
 
 fn user_type(schema: &Schema, ty: &UserType) -> String {
-    let fields = ty.fields.iter().map(|(name, field)| {
-        let target = Annotated::Field(ty.keyspace.clone(), ty.name.clone(), name.clone());
-        let (text, attributes) = (type_text(field), annotations(schema, &target));
-        if field.is_bare_collection() {
-            format!("{} unfrozen<{text}>?{attributes}\n", dsl(name))
-        } else {
-            format!("{} {text}?{attributes}\n", dsl(name))
-        }
-    });
+    let fields = ty.fields.iter().map(
+        |Field {
+             name, ty: field, ..
+         }| {
+            let target = Annotated::Field(ty.keyspace.clone(), ty.name.clone(), name.clone());
+            let (text, attributes) = (type_text(field), annotations(schema, &target));
+            if field.is_bare_collection() {
+                format!("{} unfrozen<{text}>?{attributes}\n", dsl(name))
+            } else {
+                format!("{} {text}?{attributes}\n", dsl(name))
+            }
+        },
+    );
     format!(
         "type {}.{}{} {{\n{}}}\n",
         dsl(&ty.keyspace),

@@ -8,7 +8,7 @@ use schema_compiler::clause::tokens::{Kind, Token};
 use super::reader::{Imported, Reader};
 use super::{annotations, derived, functions, properties, tables};
 use crate::codes;
-use crate::definition::{Schema, UserType};
+use crate::definition::{Field, Schema, UserType};
 use crate::diagnostic::Diagnostic;
 use crate::model::AnnotationKind;
 use crate::options::LOG_SUFFIX;
@@ -166,10 +166,17 @@ fn created_types(tokens: &[Token]) -> BTreeSet<String> {
 fn user_type(reader: &mut Reader<'_>, create: &CreateType) -> Imported<UserType> {
     let (keyspace, name) = reader.qualified_name(&create.name)?;
     let fields = create.fields.iter();
-    let fields = fields.map(|(name, ty)| Ok((name.text.to_string(), tables::ty(reader, ty, 0)?)));
+    let fields = fields.map(|(name, ty)| {
+        Ok(Field {
+            name: name.text.to_string(),
+            ty: tables::ty(reader, ty, 0)?,
+            span: reader.span(name.span),
+        })
+    });
     Ok(UserType {
         keyspace,
         name,
         fields: fields.collect::<Imported<_>>()?,
+        span: reader.span(create.name.span()),
     })
 }

@@ -58,6 +58,8 @@ pub(super) fn table(reader: &mut Reader<'_>, create: &CreateTable) -> Imported<T
         id,
         options,
         indexes: Vec::new(),
+        former_names: Vec::new(),
+        span: reader.span(create.name.span()),
     })
 }
 
@@ -100,6 +102,8 @@ fn columns(
                 .map(|written| mask(reader, keyspace, written)),
             constraints,
             is_ttl: written.ttl.is_some(),
+            former_names: Vec::new(),
+            span: reader.span(written.name.span),
         })
     };
     written.iter().map(column).collect()

@@ -138,8 +138,14 @@ pub(super) const ANNOTATIONS: Words = &[COMMENT, LABEL];
 
 const SINCE: (&str, &str) = ("since", "The version that added it: `@since(2)`.");
 
+const RENAMED_FROM: (&str, &str) = (
+    "renamed_from",
+    "`@renamed_from(old_name)`: `apply` renames what a cluster has under that name, and keeps its data.",
+);
+
 pub(super) const TABLE_ATTRIBUTES: Words = &[
     SINCE,
+    RENAMED_FROM,
     LABEL,
     (
         "writable",
@@ -153,6 +159,7 @@ pub(super) const TABLE_ATTRIBUTES: Words = &[
 
 pub(super) const COLUMN_ATTRIBUTES: Words = &[
     SINCE,
+    RENAMED_FROM,
     COMMENT,
     LABEL,
     (

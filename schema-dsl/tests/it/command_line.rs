@@ -87,10 +87,11 @@ fn breaking_compares_by_level() {
 #[test]
 fn breaking_rejects_additions_only_if_frozen() {
     let (old, new) = (data("frozen/old.tables"), data("frozen/new.tables"));
-    let (outcome, out, _) = command(&["breaking", "--against", &old, "--level", "api", &new]);
-    assert_eq!(
-        (outcome, out.as_str()),
-        (Outcome::Fine, "no breaking changes\n")
+    // The view that gets a column is built again, which its readers notice.
+    let (_, _, problems) = command(&["breaking", "--against", &old, "--level", "api", &new]);
+    assert!(
+        problems.contains("1 error; run `schema-dsl explain B207`"),
+        "{problems}"
     );
     let (outcome, _, problems) = command(&["breaking", "--against", &old, "--frozen", &new]);
     assert_eq!(outcome, Outcome::Found);

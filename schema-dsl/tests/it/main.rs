@@ -1,5 +1,7 @@
 //! The integration tests of this crate, as one program, so that they are linked once.
 
+mod changes;
+mod cluster;
 #[cfg(feature = "cli")]
 mod command_line;
 mod driver;
@@ -10,4 +12,5 @@ mod import;
 #[cfg(feature = "cli")]
 mod lsp;
 mod plan;
+mod random;
 mod tutorial;

@@ -9,11 +9,11 @@ use goldenfile::Mint;
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 use rstest::rstest;
-use schema_dsl::definition::Schema;
-use schema_dsl::diagnostic::{has_errors, render};
-use schema_dsl::model::Model;
-use schema_dsl::plan::{self, Plan, Risk, Server};
+use schema_dsl::diagnostic::render;
+use schema_dsl::plan::{self, Live, Plan, Product, Risk, Server};
 use schema_dsl::{Sources, compile, cql, import};
+
+use crate::cluster::model;
 
 fn data(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -25,33 +25,26 @@ fn text(path: &str) -> String {
     std::fs::read_to_string(data(path)).unwrap()
 }
 
-fn model(text: &str) -> Model {
+fn described(script: &str) -> Live {
     let mut sources = Sources::new();
-    sources.add("a.tables", text);
-    let (model, found) = compile(&sources);
-    assert!(!has_errors(&found), "{}", render(&sources, &found));
-    model
-}
-
-fn described(script: &str) -> Schema {
-    let mut sources = Sources::new();
-    let (schema, found) = import::read(sources.add("a.cql", script), script);
+    let (live, found) = Live::read(sources.add("a.cql", script), script.to_owned());
     assert!(found.is_empty(), "{}", render(&sources, &found));
-    schema
+    live
 }
 
-fn plan_for(live: &Schema, files: &str, is_cassandra: bool) -> Plan {
+fn plan_for(live: &Live, files: &str, is_cassandra: bool) -> Plan {
     let (wanted, found) = plan::wanted(&model(files));
     assert_eq!(found, []);
-    let data_centers = vec!["east".to_owned(), "west".to_owned()];
-    plan::plan(
-        live,
-        &wanted,
-        &Server {
-            data_centers,
-            is_cassandra,
-        },
-    )
+    let product = if is_cassandra {
+        Product::Cassandra
+    } else {
+        Product::Messina
+    };
+    let server = Server {
+        data_centers: vec!["east".to_owned(), "west".to_owned()],
+        ..Server::of(product)
+    };
+    plan::plan(live, &wanted, &server)
 }
 
 #[rstest]
@@ -62,11 +55,14 @@ fn plans(#[values("safe", "destructive", "impossible", "functions")] case: &str)
     let plan = plan_for(&live, &new, false);
     assert_eq!(
         plan.steps.iter().any(|step| step.is_destructive()),
-        matches!(case, "destructive" | "functions")
+        case != "safe"
     );
     assert_eq!(!plan.obstacles.is_empty(), case == "impossible");
+    let mut sources = Sources::new();
+    sources.add("new.tables", new);
+    let refusals = render(&sources, &plan.diagnostics(&sources));
     let mut mint = Mint::new(data(&format!("plan/{case}")));
-    write!(mint.new_goldenfile("plan.cql").unwrap(), "{plan}").unwrap();
+    write!(mint.new_goldenfile("plan.cql").unwrap(), "{plan}{refusals}").unwrap();
 }
 
 #[rstest]
@@ -202,9 +198,9 @@ proptest! {
              CREATE INDEX i ON k.t (\"{name}\");
              CREATE MATERIALIZED VIEW k.v AS SELECT * FROM k.t WHERE \"0\" > 1 AND \"{name}\" IS NOT NULL PRIMARY KEY (\"{name}\", \"0\");"
         ));
-        let files = import::write(&live);
+        let files = import::write(&live.schema);
         prop_assert_eq!(plan_for(&live, &files, false), Plan::default());
-        let shown = files.clone() + &plan_for(&Schema::default(), &files, false).to_string();
+        let shown = files.clone() + &plan_for(&Live::default(), &files, false).to_string();
         let controls = ['\u{1b}', '\r'];
         prop_assert!(!shown.contains(controls));
     }
@@ -212,10 +208,10 @@ proptest! {
     #[test]
     fn a_damaged_description_is_reported_or_read(script in damaged(text("keyspace/shop.cql"))) {
         let mut sources = Sources::new();
-        let (live, found) = import::read(sources.add("a.cql", &script), &script);
+        let (live, found) = Live::read(sources.add("a.cql", &script), script.clone());
         prop_assert!(found.iter().all(|one| one.primary.span.end as usize <= script.len()));
         prop_assert!(!plan_for(&live, &text("keyspace/shop.tables"), true).to_string().is_empty());
-        prop_assert!(import::write(&live).contains("keyspace"));
+        prop_assert!(import::write(&live.schema).contains("keyspace"));
     }
 
     /// Files that pass the checker are equal to their own CQL.
@@ -298,7 +294,7 @@ fn cdc_is_compared_by_its_meaning_and_its_log_is_left_alone() {
         assert_eq!(plan(same), Plan::default());
     }
     assert_eq!(
-        plan_for(&live, &import::write(&live), false),
+        plan_for(&live, &import::write(&live.schema), false),
         Plan::default()
     );
     for (cdc, statement, is_safe) in [

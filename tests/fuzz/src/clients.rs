@@ -225,15 +225,18 @@ pub(crate) fn json(bytes: &[u8]) {
 }
 
 pub(crate) fn dsl(bytes: &[u8]) {
+    use schema_dsl::plan::{Live, Product, Server};
     let mut sources = schema_dsl::Sources::default();
     let text = String::from_utf8_lossy(bytes);
     let file = sources.add("any.tables", text.as_ref());
     drop(schema_dsl::compile(&sources));
     // The same bytes as a cluster's answer to DESCRIBE.
-    let (live, _) = schema_dsl::import::read(file, &text);
-    drop(schema_dsl::import::write(&live));
-    let server = schema_dsl::plan::Server::default();
-    drop(schema_dsl::plan::plan(&live, &live, &server).to_string());
+    let (live, _) = Live::read(file, text.to_string());
+    drop(schema_dsl::import::write(&live.schema));
+    let server = Server::of(Product::Messina);
+    for from in [&live, &Live::default()] {
+        drop(schema_dsl::plan::plan(from, &live.schema, &server).to_string());
+    }
 }
 
 /// The pattern of a constraint, a zero byte, and a value. A group around a pattern changes nothing.

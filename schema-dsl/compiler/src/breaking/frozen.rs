@@ -10,7 +10,7 @@ use crate::model::{Enum, Fields, Home, Model, Table};
 
 pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
     for before in &old.tables {
-        if let Some(now) = new.table(&before.keyspace, &before.name) {
+        if let Some(now) = new.table_once_called(&before.keyspace, &before.name) {
             writers(before, now, findings);
             columns((old, before), (new, now), findings);
         }
@@ -57,7 +57,9 @@ fn columns((old, before): (&Model, &Table), (new, now): (&Model, &Table), findin
     let full = now.full_name();
     for is in now.columns.iter().filter(|is| is.role != Role::Retired) {
         let name = format!("`{}` of `{full}`", is.name);
-        let Some(was) = before.columns.iter().find(|was| was.name == is.name) else {
+        let mut earlier = before.columns.iter();
+        let was = earlier.find(|was| was.name == is.name || is.former_names.contains(&was.name));
+        let Some(was) = was else {
             if !is.is_extension && !is.role.is_key() {
                 let record = if is.role == Role::Static {
                     "Static"

@@ -1,4 +1,4 @@
-//! Differences of tables and their columns.
+//! Differences of tables and their columns that CQL does not see: storage, history, optional values and documentation.
 
 use super::findings::Findings;
 use crate::ast::Role;
@@ -7,36 +7,22 @@ use crate::model::{Column, Home, Model, Table};
 
 pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
     for before in &old.tables {
-        let full = before.full_name();
-        let retired = new
-            .retired_tables
-            .iter()
-            .find(|table| table.keyspace == before.keyspace && table.name == before.name);
-        let now = new.tables.iter().find(|table| table.full_name() == full);
-        match (now, retired) {
-            (Some(now), _) => Pair {
+        if let Some(now) = new.table_once_called(&before.keyspace, &before.name) {
+            Pair {
                 old,
                 new,
                 before,
                 now,
             }
-            .compare(findings),
-            (None, Some(retired)) => {
-                findings.add(
-                    codes::B201,
-                    Some(retired.span),
-                    Some(before.span),
-                    format!("the table `{full}` is no longer available"),
-                );
-            }
-            (None, None) => {
-                findings.add(
-                    codes::B109,
-                    None,
-                    Some(before.span),
-                    format!("the table `{full}` was removed"),
-                );
-            }
+            .compare(findings);
+        }
+    }
+    for before in old.views.iter().filter(|view| !view.doc.is_empty()) {
+        let full = before.full_name();
+        let now = new.views.iter().find(|view| view.full_name() == full);
+        if let Some(now) = now.filter(|now| now.doc.is_empty()) {
+            let message = format!("the view `{full}` is no longer documented");
+            findings.add(codes::B401, Some(now.span), Some(before.span), message);
         }
     }
     for before in &old.retired_tables {
@@ -81,7 +67,8 @@ impl Pair<'_> {
         );
         table(
             codes::B105,
-            before.id != now.id,
+            // The shared comparison has the case that both are written.
+            before.id != now.id && before.cluster_chooses_id != now.cluster_chooses_id,
             format!(
                 "the id of `{full}` changed from {} to {}",
                 before.id, now.id
@@ -98,11 +85,6 @@ impl Pair<'_> {
             format!("the space of `{full}` changed"),
         );
         table(
-            codes::B116,
-            before.options.transactional_mode() != now.options.transactional_mode(),
-            format!("the transactional mode of `{full}` changed"),
-        );
-        table(
             codes::B211,
             before.is_writable && !now.is_writable,
             format!("`{full}` is no longer writable"),
@@ -114,46 +96,14 @@ impl Pair<'_> {
             format!("`{full}` is no longer documented"),
         );
 
-        self.key(findings);
         self.columns(findings);
-    }
-
-    fn key(&self, findings: &mut Findings) {
-        let Self { before, now, .. } = self;
-        for role in [Role::Partition, Role::Clustering] {
-            let was: Vec<&str> = before
-                .with_role(role)
-                .map(|column| column.name.as_str())
-                .collect();
-            let is: Vec<&str> = now
-                .with_role(role)
-                .map(|column| column.name.as_str())
-                .collect();
-            // A change of a column's type or direction is found with the column.
-            if was != is {
-                let what = if role == Role::Partition {
-                    "partition key"
-                } else {
-                    "clustering key"
-                };
-                let message = format!(
-                    "the {what} of `{}` changed from ({}) to ({})",
-                    now.full_name(),
-                    was.join(", "),
-                    is.join(", ")
-                );
-                findings.add(codes::B102, Some(now.span), Some(before.span), message);
-            }
-        }
     }
 
     fn columns(&self, findings: &mut Findings) {
         for before in &self.before.columns {
-            let same_name = |column: &&Column| column.name == before.name;
-            let now = self.now.columns.iter().find(same_name);
-            match now {
+            match self.now.column_once_called(&before.name) {
                 Some(now) => self.column(before, now, findings),
-                None if before.role.is_key() => {}
+                None if before.role != Role::Retired => {}
                 None => {
                     let message = format!(
                         "the column `{}` of `{}` was removed",
@@ -165,11 +115,10 @@ impl Pair<'_> {
             }
         }
         for now in &self.now.columns {
-            let is_new = !self
-                .before
-                .columns
-                .iter()
-                .any(|before| before.name == now.name);
+            let is_new =
+                !self.before.columns.iter().any(|before| {
+                    before.name == now.name || now.former_names.contains(&before.name)
+                });
             let mandatory = matches!(now.role, Role::Static | Role::Regular)
                 && !now.optional
                 && !now.ty.is_multi_cell();
@@ -190,12 +139,13 @@ impl Pair<'_> {
         let mut add =
             |code, message| findings.add(code, Some(now.span), Some(before.span), message);
         let (was, is) = (self.old.cql_type(&before.ty), self.new.cql_type(&now.ty));
-        if was != is {
+        if was != is && [before.role, now.role].contains(&Role::Retired) {
             add(
                 codes::B101,
                 format!("the type of {name} changed from `{was}` to `{is}`"),
             );
-        } else if before.number != now.number
+        } else if was == is
+            && before.number != now.number
             && !self.now.cluster_chooses_id
             && !before.role.is_key()
             && !now.role.is_key()
@@ -214,50 +164,16 @@ impl Pair<'_> {
                 ),
             );
         }
-        if before.order != now.order {
-            add(
-                codes::B103,
-                format!("the clustering order of {name} changed"),
-            );
-        }
         match (before.role, now.role) {
-            (was, is) if was == is => {}
-            (Role::Static | Role::Regular, Role::Retired) => {
-                add(codes::B202, format!("{name} was retired"));
-                return;
-            }
+            (Role::Retired, Role::Retired) => {}
             (Role::Retired, _) => {
-                add(
+                return add(
                     codes::B113,
                     format!("{name} was retired and is being reused"),
                 );
-                return;
             }
-            // Found with the key.
-            (was, is) if was.is_key() && is.is_key() => {}
-            (was, is) => {
-                add(
-                    codes::B106,
-                    format!(
-                        "{name} changed from `{}` to `{}`",
-                        was.keyword(),
-                        is.keyword()
-                    ),
-                );
-            }
-        }
-        if before.mask != now.mask {
-            add(codes::B208, format!("the mask of {name} changed"));
-        }
-        if now
-            .constraints
-            .iter()
-            .any(|one| !before.constraints.contains(one))
-        {
-            add(codes::B209, format!("{name} has a new constraint"));
-        }
-        if now.is_ttl && !before.is_ttl {
-            add(codes::B209, format!("{name} now expires its rows"));
+            (_, Role::Retired) => return,
+            (_, _) => {}
         }
         if now.on_disk && !before.on_disk {
             add(codes::B205, format!("{name} is no longer kept in memory"));

@@ -1,4 +1,4 @@
-//! Differences of enums, tuples and user-defined types.
+//! Differences of types that CQL does not see: enums, the fields of tuples, and optional fields.
 
 use super::findings::Findings;
 use crate::codes;
@@ -7,20 +7,16 @@ use crate::model::{Enum, Fields, Model, Table, Type};
 pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
     for before in &old.user_types {
         let keyspace = before.keyspace.as_deref().unwrap_or("");
-        match new.user_type(keyspace, &before.name) {
-            Some(now) => fields(old, new, before, now, findings),
-            None => {
-                let message = format!(
-                    "the type `{keyspace}.{}` is no longer available",
-                    before.name
-                );
-                findings.add(codes::B204, None, Some(before.span), message);
-            }
+        if let Some(now) = new.user_type(keyspace, &before.name) {
+            optional_fields(before, now, findings);
         }
     }
     for before in &old.tuples {
         match new.tuple(&before.name) {
-            Some(now) => fields(old, new, before, now, findings),
+            Some(now) => {
+                tuple_fields(old, new, before, now, findings);
+                optional_fields(before, now, findings);
+            }
             None if uses(old, &before.name) => {
                 findings.add(
                     codes::B304,
@@ -61,7 +57,7 @@ pub(super) fn uses(model: &Model, name: &str) -> bool {
     model.tables.iter().any(in_table)
 }
 
-fn fields(old: &Model, new: &Model, before: &Fields, now: &Fields, findings: &mut Findings) {
+fn tuple_fields(old: &Model, new: &Model, before: &Fields, now: &Fields, findings: &mut Findings) {
     for (place, was) in before.fields.iter().enumerate() {
         let Some(is) = now.fields.get(place) else {
             let message = format!("the field `{}` of `{}` was removed", was.name, now.name);
@@ -69,7 +65,6 @@ fn fields(old: &Model, new: &Model, before: &Fields, now: &Fields, findings: &mu
             continue;
         };
         let (old_type, new_type) = (old.cql_type(&was.ty), new.cql_type(&is.ty));
-        let name = format!("`{}` of `{}`", is.name, now.name);
         if old_type != new_type {
             let message = format!(
                 "field {} of `{}` changed from `{old_type}` to `{new_type}`",
@@ -78,18 +73,18 @@ fn fields(old: &Model, new: &Model, before: &Fields, now: &Fields, findings: &mu
             );
             findings.add(codes::B110, Some(is.span), Some(was.span), message);
         } else if was.name != is.name {
-            // The names of a tuple's fields are ours alone; those of a user-defined type are CQL's.
-            let code = if before.keyspace.is_some() {
-                codes::B204
-            } else {
-                codes::B304
-            };
             let message = format!(
                 "the field `{}` of `{}` was renamed to `{}`",
                 was.name, now.name, is.name
             );
-            findings.add(code, Some(is.span), Some(was.span), message);
+            findings.add(codes::B304, Some(is.span), Some(was.span), message);
         }
+    }
+}
+
+fn optional_fields(before: &Fields, now: &Fields, findings: &mut Findings) {
+    for (was, is) in before.fields.iter().zip(&now.fields) {
+        let name = format!("`{}` of `{}`", is.name, now.name);
         match (was.optional, is.optional) {
             (true, false) => findings.add(
                 codes::B301,

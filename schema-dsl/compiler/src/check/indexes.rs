@@ -19,6 +19,8 @@ const TEXT_OPTIONS: &[(&str, Rule)] = &[
     ("ascii", BOOLEAN),
 ];
 
+const UNIQUE_OPTIONS: &[(&str, Rule)] = &[("case_sensitive", BOOLEAN)];
+
 const VECTOR_OPTIONS: &[(&str, Rule)] = &[
     (
         "similarity_function",
@@ -184,11 +186,12 @@ fn index(
         (Some("sai" | "vector_index"), Type::Vector(..)) => Some(VECTOR_OPTIONS),
         (Some("sai"), _) => Some(TEXT_OPTIONS),
         (Some("sasi"), _) => Some(SASI_OPTIONS),
+        (None, _) if index.is_unique => Some(UNIQUE_OPTIONS),
         _ => None,
     };
     for setting in written.options.iter().flat_map(|block| &block.members) {
         let (key, value) = (&setting.name, &setting.value);
-        if index.kind().is_none() {
+        if index.kind().is_none() && !index.is_unique {
             let diagnostic = Diagnostic::error(
                 codes::S0604,
                 key.span,

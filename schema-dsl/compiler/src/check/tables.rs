@@ -4,7 +4,9 @@ use cql_suggest::did_you_mean;
 
 use super::checker::Checker;
 use super::resolve::Outer;
-use super::{constraints, extensions, indexes, masks, partitioner, system_attributes};
+use super::{
+    constraints, extensions, former_names, indexes, masks, partitioner, system_attributes,
+};
 use crate::ast::{self, Attribute, Member, Name, PropertyKind, Role};
 use crate::codes;
 use crate::diagnostic::Diagnostic;
@@ -96,6 +98,7 @@ impl Checker {
 
         let columns = self.columns(&name.keyspace.text, home, &columns, since);
         let is_torn = table.block.is_torn;
+        let former_names = former_names::of(&table.attributes);
         let mut table = Table {
             keyspace: name.keyspace.text.clone(),
             name: name.name.text.clone(),
@@ -113,6 +116,7 @@ impl Checker {
             partitioner,
             is_writable: attributes.writable.is_some(),
             is_companion: attributes.companion.is_some(),
+            former_names,
             span: name.span(),
         };
         self.check_transactional_mode(&table);
@@ -295,6 +299,7 @@ impl Checker {
                     Some(first) => self.report_duplicate("@check", first.span, attribute.span),
                     None => found.check = Some(attribute),
                 },
+                former_names::ATTRIBUTE => {}
                 name if AnnotationKind::of_keyword(name).is_some() => {}
                 name if name == "mask" || Mask::NATIVE.contains(&name) => match found.mask {
                     Some(first) => self.report_duplicate("@mask", first.span, attribute.span),
@@ -303,13 +308,13 @@ impl Checker {
                 unknown => {
                     let known = ["since", "extension", "on_disk", "check", "ttl", "mask"]
                         .into_iter()
-                        .chain(["writable", "companion"])
+                        .chain(["writable", "companion", former_names::ATTRIBUTE])
                         .chain(AnnotationKind::ALL.map(AnnotationKind::keyword))
                         .chain(Mask::NATIVE);
                     let message = format!("unknown attribute `@{unknown}`");
                     let diagnostic = Diagnostic::error(codes::S0402, attribute.span, message)
                         .did_you_mean(did_you_mean(unknown, known))
-                        .help("valid attributes are `@since(n)`, `@extension`, `@on_disk`, `@check`, `@ttl`, `@writable`, `@companion`, `@comment`, `@security_label` and masks such as `@mask_default`");
+                        .help("valid attributes are `@since(n)`, `@extension`, `@on_disk`, `@check`, `@ttl`, `@renamed_from`, `@writable`, `@companion`, `@comment`, `@security_label` and masks such as `@mask_default`");
                     self.report(diagnostic);
                 }
             }
@@ -434,6 +439,7 @@ impl Checker {
                 mask,
                 constraints: constraints.unwrap_or_default(),
                 is_ttl: ttl.is_some(),
+                former_names: former_names::of(&column.attributes),
                 since: since.map_or(table_since, |(version, _)| version),
                 number: None,
                 doc: column.margin.doc(),

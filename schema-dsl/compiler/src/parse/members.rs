@@ -330,6 +330,8 @@ impl Parser {
             if self.eat('(').is_some() {
                 let (expected, hint) = if name.text.starts_with("mask") {
                     ("expected a value", "write `@mask_inner(1, null)`")
+                } else if name.text == "renamed_from" {
+                    ("expected a name", "write `@renamed_from(old_name)`")
                 } else if ["check", "comment", "security_label"].contains(&name.text.as_str()) {
                     (
                         "expected a string",

@@ -26,10 +26,6 @@ CREATE OR REPLACE AGGREGATE functions.total(int)
     STYPE double
     INITCOND 1;
 
--- DESTRUCTIVE: writes that violate it fail; stored rows are not checked
--- the check was p > 0
-ALTER TABLE functions.t ALTER p CHECK p > 1;
-
 -- DESTRUCTIVE: every reader sees the values of a
 ALTER TABLE functions.t ALTER a DROP MASKED;
 
@@ -50,6 +46,10 @@ ALTER TABLE functions.t TTL NULL;
 
 -- DESTRUCTIVE, LOSES DATA: the rows of functions.t whose f has passed
 ALTER TABLE functions.t TTL f;
+
+-- DESTRUCTIVE: writes that violate it fail; stored rows are not checked
+-- the check was id > 0
+ALTER TABLE functions.t ALTER id CHECK id > 1;
 
 -- DESTRUCTIVE, LOSES DATA: all values of e in functions.t
 ALTER TABLE functions.t DROP e;

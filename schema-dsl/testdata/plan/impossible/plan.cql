@@ -1,5 +1,10 @@
 ALTER TABLE impossible.columns ADD fine int;
 
+ALTER TYPE impossible.in_key ADD b int;
+
+-- DESTRUCTIVE, LOSES DATA: all values of cells in impossible.columns
+ALTER TABLE impossible.columns DROP cells;
+
 -- IMPOSSIBLE: the consistency of impossible changes
 -- This is fixed when a keyspace is created. Declare a new keyspace and copy the rows.
 
@@ -9,14 +14,20 @@ ALTER TABLE impossible.columns ADD fine int;
 -- IMPOSSIBLE: the field a of impossible.retyped changes from int to text
 -- CQL cannot change a type. Keep the field, and add one with a new name at the end.
 
--- IMPOSSIBLE: impossible.in_key gets the field b, but is part of a partition key
--- Declare a new type and a new column that uses it, and copy the values.
-
 -- IMPOSSIBLE: the primary key of impossible.swapped changes from ((a int), b int) to ((b int), a int)
 -- Rows are stored by their primary key. Declare a table with a new name, copy the rows, and then remove the old one.
 
+-- IMPOSSIBLE: a column of impossible.swapped changes from `b int` to `b int`
+-- CQL cannot change a column. Add one with a new name, copy the values, and then remove the old one.
+
+-- IMPOSSIBLE: a column of impossible.swapped changes from `a int` to `a int`
+-- CQL cannot change a column. Add one with a new name, copy the values, and then remove the old one.
+
 -- IMPOSSIBLE: the primary key of impossible.reversed changes from ((a int), b int) to ((a int), b int DESC)
 -- Rows are stored by their primary key. Declare a table with a new name, copy the rows, and then remove the old one.
+
+-- IMPOSSIBLE: a column of impossible.reversed changes from `b int` to `b int DESC`
+-- CQL cannot change a column. Add one with a new name, copy the values, and then remove the old one.
 
 -- IMPOSSIBLE: a column of impossible.columns changes from `shared int` to `shared int static`
 -- CQL cannot change a column. Add one with a new name, copy the values, and then remove the old one.
@@ -27,7 +38,21 @@ ALTER TABLE impossible.columns ADD fine int;
 -- IMPOSSIBLE: a column of impossible.columns changes from `thawed frozen<set<int>>` to `thawed set<int>`
 -- CQL cannot change a column. Add one with a new name, copy the values, and then remove the old one.
 
--- IMPOSSIBLE: cells of impossible.columns is removed, but has a user-defined type that is not frozen
--- CQL cannot drop such a column. Keep it, or move to a new table.
+-- 3 statements, 1 destructive, 1 losing data, 11 impossible in place, 2 refused.
+error[S0702]: Cannot add new field b of type int to user type impossible.in_key as the type is being used in partition key columns of the following tables: columns
+ --> new.tables:7:34
+  |
+7 | type impossible.in_key { a int?, b int? }
+  |                                  ^
+  |
+  = help: the refused statement is `ALTER TYPE impossible.in_key ADD b int`
 
--- 1 statement, 10 impossible in place.
+error[S0702]: Cannot drop non-frozen column cells of user type retyped
+  --> new.tables:19:7
+   |
+19 | table impossible.columns {
+   |       ^^^^^^^^^^^^^^^^^^
+   |
+   = help: the refused statement is `ALTER TABLE impossible.columns DROP cells`
+
+2 errors; run `schema-dsl explain S0702` for details

@@ -1,7 +1,6 @@
 //! Compares constants, whose numbers a cluster spells in its own way.
 
-use schema_compiler::clause::tokens::{Kind, lex};
-
+use crate::clause::tokens::{Kind, lex};
 use crate::source::Sources;
 
 pub(super) fn is_same(a: &str, b: &str) -> bool {

@@ -10,65 +10,81 @@ use crate::model::{
 };
 use crate::names;
 use crate::options::Options;
+use crate::source::Span;
 
 /// Keyspaces and what they hold.
 #[derive(Clone, Debug, Default)]
 pub struct Schema {
-    pub(crate) keyspaces: Vec<Keyspace>,
+    pub keyspaces: Vec<Keyspace>,
     /// Each behind those that it uses.
-    pub(crate) types: Vec<UserType>,
-    pub(crate) tables: Vec<Table>,
+    pub types: Vec<UserType>,
+    pub tables: Vec<Table>,
     /// The comment of a view is its `doc`, never an option.
-    pub(crate) views: Vec<View>,
+    pub views: Vec<View>,
     /// An aggregate is behind its functions.
-    pub(crate) functions: Vec<Function>,
-    pub(crate) annotations: Annotations,
+    pub functions: Vec<Function>,
+    pub annotations: Annotations,
 }
 
 /// A function or aggregate. CQL refuses `frozen` around its types, so they have none.
-pub(crate) type Function = model::Function<Type>;
+pub type Function = model::Function<Type>;
 
 #[derive(Clone, Debug)]
-pub(crate) struct UserType {
-    pub(crate) keyspace: String,
-    pub(crate) name: String,
-    pub(crate) fields: Vec<(String, Type)>,
+pub struct UserType {
+    pub keyspace: String,
+    pub name: String,
+    pub fields: Vec<Field>,
+    pub span: Span,
 }
 
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Table {
-    pub(crate) keyspace: String,
-    pub(crate) name: String,
+#[derive(Clone, Debug)]
+pub struct Field {
+    pub name: String,
+    pub ty: Type,
+    pub span: Span,
+}
+
+#[derive(Clone, Debug)]
+pub struct Table {
+    pub keyspace: String,
+    pub name: String,
     /// Key columns are in the order of their key; dropped ones are retired.
-    pub(crate) columns: Vec<Column>,
-    pub(crate) comment: String,
-    pub(crate) id: Option<String>,
+    pub columns: Vec<Column>,
+    pub comment: String,
+    pub id: Option<String>,
     /// Without the comment.
-    pub(crate) options: Options,
-    pub(crate) indexes: Vec<Index>,
+    pub options: Options,
+    pub indexes: Vec<Index>,
+    pub former_names: Vec<String>,
+    pub span: Span,
 }
 
 impl Table {
-    pub(crate) fn with_role(&self, role: Role) -> impl Iterator<Item = &Column> {
+    /// `keyspace.name`, as CQL writes it.
+    pub fn qualified(&self) -> String {
+        names::qualified(&self.keyspace, &self.name)
+    }
+
+    pub fn with_role(&self, role: Role) -> impl Iterator<Item = &Column> {
         self.columns
             .iter()
             .filter(move |column| column.role == role)
     }
 
     /// The partition key, then the clustering key.
-    pub(crate) fn key(&self) -> impl Iterator<Item = &Column> {
+    pub fn key(&self) -> impl Iterator<Item = &Column> {
         self.with_role(Role::Partition)
             .chain(self.with_role(Role::Clustering))
     }
 
     /// The static and regular columns.
-    pub(crate) fn values(&self) -> impl Iterator<Item = &Column> {
+    pub fn values(&self) -> impl Iterator<Item = &Column> {
         self.with_role(Role::Static)
             .chain(self.with_role(Role::Regular))
     }
 
     /// The column of that name, unless it is dropped.
-    pub(crate) fn column(&self, name: &str) -> Option<&Column> {
+    pub fn column(&self, name: &str) -> Option<&Column> {
         self.columns
             .iter()
             .find(|column| column.name == name && column.role != Role::Retired)
@@ -76,19 +92,28 @@ impl Table {
 }
 
 #[derive(Clone, Debug)]
-pub(crate) struct Column {
-    pub(crate) name: String,
-    pub(crate) ty: Type,
-    pub(crate) role: Role,
-    pub(crate) order: Order,
-    pub(crate) mask: Option<Mask>,
-    pub(crate) constraints: Vec<Constraint>,
-    pub(crate) is_ttl: bool,
+pub struct Column {
+    pub name: String,
+    pub ty: Type,
+    pub role: Role,
+    pub order: Order,
+    pub mask: Option<Mask>,
+    pub constraints: Vec<Constraint>,
+    pub is_ttl: bool,
+    pub former_names: Vec<String>,
+    pub span: Span,
+}
+
+impl Column {
+    /// Do both have the same role, order and type?
+    pub fn is_stored_like(&self, other: &Self) -> bool {
+        (self.role, self.order) == (other.role, other.order) && self.ty.stores_like(&other.ty)
+    }
 }
 
 /// A type as CQL writes it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Type {
+pub enum Type {
     /// A native or user-defined type, by its name without quotes.
     Named(String),
     /// `frozen`, a collection, `tuple` or `vector`, with what stands in angle brackets.
@@ -99,12 +124,12 @@ pub(crate) enum Type {
 
 impl Type {
     /// Is it a list, set or map without `frozen` around it?
-    pub(crate) fn is_bare_collection(&self) -> bool {
+    pub fn is_bare_collection(&self) -> bool {
         matches!(self, Self::Composed(name, _) if matches!(name.as_str(), "list" | "set" | "map"))
     }
 
     /// Is it a list, set or map with `frozen` around it?
-    pub(crate) fn is_frozen_collection(&self) -> bool {
+    pub fn is_frozen_collection(&self) -> bool {
         matches!(self, Self::Composed(name, inner) if name == "frozen" && inner.iter().any(Self::is_bare_collection))
     }
 
@@ -149,7 +174,7 @@ impl Type {
     }
 
     /// Are they equal apart from `frozen`? Inside of another type it changes no value.
-    pub(crate) fn has_same_values(&self, other: &Self) -> bool {
+    pub fn has_same_values(&self, other: &Self) -> bool {
         match (self.thawed(), other.thawed()) {
             (Self::Composed(a, inner), Self::Composed(b, others)) => {
                 a == b
@@ -161,13 +186,13 @@ impl Type {
     }
 
     /// Are they the same type for a column, where `frozen` decides between one cell and many?
-    pub(crate) fn stores_like(&self, other: &Self) -> bool {
+    pub fn stores_like(&self, other: &Self) -> bool {
         let is_whole = |ty: &Self| matches!(ty, Self::Composed(..)) && !ty.is_bare_collection();
         self.has_same_values(other) && is_whole(self) == is_whole(other)
     }
 
     /// What `frozen` stands around, or the type itself.
-    pub(crate) fn thawed(&self) -> &Self {
+    pub fn thawed(&self) -> &Self {
         match self {
             Self::Composed(name, arguments) if name == "frozen" => {
                 arguments.first().map_or(self, Self::thawed)
@@ -191,48 +216,55 @@ impl fmt::Display for Type {
 }
 
 impl Schema {
-    pub(crate) fn user_type(&self, keyspace: &str, name: &str) -> Option<&UserType> {
+    pub fn keyspace(&self, name: &str) -> Option<&Keyspace> {
+        self.keyspaces.iter().find(|one| one.name == name)
+    }
+
+    /// All indexes, each with its table.
+    pub fn indexes(&self) -> impl Iterator<Item = (&Table, &Index)> {
+        self.tables
+            .iter()
+            .flat_map(|table| table.indexes.iter().map(move |index| (table, index)))
+    }
+
+    pub fn user_type(&self, keyspace: &str, name: &str) -> Option<&UserType> {
         self.types
             .iter()
             .find(|one| one.keyspace == keyspace && one.name == name)
     }
 
-    pub(crate) fn table(&self, keyspace: &str, name: &str) -> Option<&Table> {
+    pub fn table(&self, keyspace: &str, name: &str) -> Option<&Table> {
         self.tables
             .iter()
             .find(|one| one.keyspace == keyspace && one.name == name)
     }
 
-    pub(crate) fn view(&self, keyspace: &str, name: &str) -> Option<&View> {
+    pub fn view(&self, keyspace: &str, name: &str) -> Option<&View> {
         self.views
             .iter()
             .find(|one| one.keyspace == keyspace && one.name == name)
     }
 
-    pub(crate) fn function(
-        &self,
-        keyspace: &str,
-        name: &str,
-        parameters: &[Type],
-    ) -> Option<&Function> {
+    pub fn function(&self, keyspace: &str, name: &str, parameters: &[Type]) -> Option<&Function> {
         self.functions
             .iter()
             .find(|one| has_signature(one, keyspace, name, parameters))
     }
 
-    /// Does the object of a comment or label exist?
-    pub(crate) fn has(&self, target: &Annotated) -> bool {
-        match target {
-            Annotated::Keyspace(name) => self.keyspaces.iter().any(|one| one.name == *name),
-            Annotated::Type(keyspace, ty) => self.user_type(keyspace, ty).is_some(),
-            Annotated::Field(keyspace, ty, name) => self
-                .user_type(keyspace, ty)
-                .is_some_and(|ty| ty.fields.iter().any(|(field, _)| field == name)),
-            Annotated::Table(keyspace, table) => self.table(keyspace, table).is_some(),
-            Annotated::Column(keyspace, table, name) => self
-                .table(keyspace, table)
-                .is_some_and(|table| table.column(name).is_some()),
-        }
+    /// Where the object of a comment or label is declared, if it exists.
+    pub fn place(&self, target: &Annotated) -> Option<Span> {
+        Some(match target {
+            Annotated::Keyspace(name) => self.keyspace(name)?.span,
+            Annotated::Type(keyspace, ty) => self.user_type(keyspace, ty)?.span,
+            Annotated::Field(keyspace, ty, name) => {
+                let fields = &self.user_type(keyspace, ty)?.fields;
+                fields.iter().find(|field| field.name == *name)?.span
+            }
+            Annotated::Table(keyspace, table) => self.table(keyspace, table)?.span,
+            Annotated::Column(keyspace, table, name) => {
+                self.table(keyspace, table)?.column(name)?.span
+            }
+        })
     }
 
     /// What a model without errors declares.
@@ -268,12 +300,14 @@ impl Schema {
     }
 }
 
-pub(crate) fn has_signature(
-    function: &Function,
-    keyspace: &str,
-    name: &str,
-    parameters: &[Type],
-) -> bool {
+/// `keyspace.name(types)`
+pub fn signature(function: &Function) -> String {
+    let types = Vec::from_iter(function.parameters.iter().map(ToString::to_string));
+    let name = names::qualified(&function.keyspace, &function.name);
+    format!("{name}({})", types.join(", "))
+}
+
+pub fn has_signature(function: &Function, keyspace: &str, name: &str, parameters: &[Type]) -> bool {
     (function.keyspace.as_str(), function.name.as_str()) == (keyspace, name)
         && function.parameters.len() == parameters.len()
         && function
@@ -283,7 +317,7 @@ pub(crate) fn has_signature(
             .all(|(a, b)| a.has_same_values(b))
 }
 
-pub(crate) fn function(model: &Model, function: &model::Function) -> Function {
+pub fn function(model: &Model, function: &model::Function) -> Function {
     let ty = |ty| Type::of(model, ty).thawed().clone();
     Function {
         keyspace: function.keyspace.clone(),
@@ -310,12 +344,17 @@ fn user_type(model: &Model, ty: &model::Fields) -> UserType {
         } else {
             frozen
         };
-        (field.name.clone(), ty)
+        Field {
+            name: field.name.clone(),
+            ty,
+            span: field.span,
+        }
     });
     UserType {
         keyspace: ty.keyspace.clone().unwrap_or_default(),
         name: ty.name.clone(),
         fields: fields.collect(),
+        span: ty.span,
     }
 }
 
@@ -328,6 +367,8 @@ fn table(model: &Model, table: &model::Table) -> Table {
         mask: column.mask.clone(),
         constraints: column.constraints.clone(),
         is_ttl: column.is_ttl,
+        former_names: column.former_names.clone(),
+        span: column.span,
     });
     let (comment, options) = split_comment(&table.doc, &table.options);
     Table {
@@ -338,5 +379,7 @@ fn table(model: &Model, table: &model::Table) -> Table {
         id: (!table.cluster_chooses_id).then(|| table.id.to_string()),
         options,
         indexes: table.indexes.clone(),
+        former_names: table.former_names.clone(),
+        span: table.span,
     }
 }
