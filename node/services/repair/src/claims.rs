@@ -22,6 +22,7 @@ pub(crate) struct Claim {
     table: TableId,
     ranges: Vec<Tokens>,
     is_automatic: bool,
+    converts: bool,
     /// Its steps in progress. It is not closed while it has one, so that it outlasts its writes.
     steps: u32,
     idle: Stopwatch,
@@ -34,6 +35,7 @@ impl Claim {
             table,
             ranges: open.ranges.clone(),
             is_automatic: open.is_automatic,
+            converts: open.converts,
             steps: 0,
             idle: Stopwatch::start(),
         }
@@ -47,9 +49,10 @@ impl Claim {
         self.table == other.table && self.ranges.iter().any(touches)
     }
 
-    /// A coordinator has no two sessions for one token, so it has given the earlier one up.
+    /// A coordinator has no two sessions of one purpose for one token, so it has given the earlier one up.
     fn gives_way_to(&self, new: &Self) -> bool {
-        self.coordinator == new.coordinator || self.is_automatic && !new.is_automatic
+        (self.coordinator, self.converts) == (new.coordinator, new.converts)
+            || self.is_automatic && !new.is_automatic
     }
 }
 
@@ -133,6 +136,7 @@ mod tests {
             is_automatic,
             restores: false,
             serves_restore: false,
+            converts: false,
             is_urgent: false,
         };
         let [coordinator, table] = [coordinator, table].map(Uuid::from_u128);
@@ -148,6 +152,20 @@ mod tests {
         claims.open(3, claim(2, 2, (0, 9), false), 3).unwrap();
         assert_eq!(claims.open(4, claim(2, 3, (0, 9), false), 3), busy);
         assert_eq!(claims.count(false), 3);
+    }
+
+    #[test]
+    fn a_conversion_and_a_requested_repair_of_one_coordinator_do_not_close_each_other() {
+        for converts in [false, true] {
+            let claims = Claims::default();
+            let of = |converts| Claim {
+                converts,
+                ..claim(1, 1, (0, 9), false)
+            };
+            claims.open(1, of(converts), 9).unwrap();
+            assert_eq!(claims.open(2, of(!converts), 9), Err(NodeError::Busy));
+            assert_eq!(claims.open(3, of(converts), 9), Ok(()));
+        }
     }
 
     #[test]

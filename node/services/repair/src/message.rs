@@ -138,6 +138,9 @@ pub(crate) struct Open {
     /// are written. Release 0.5 ignores this, and fails such a session.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) serves_restore: bool,
+    /// Whether it is part of a conversion, which runs beside the repairs of its coordinator.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) converts: bool,
     /// Whether clients wait for it or are about to, so that it does not pause.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_urgent: bool,

@@ -104,6 +104,7 @@ impl<'s> Session<'s> {
                 is_automatic: is_automatic(task),
                 restores: false,
                 serves_restore: false,
+                converts: task.job.purpose != Purpose::Repair,
                 is_urgent: task.job.purpose == Purpose::UrgentConversion,
             },
             parallelism: 1,

@@ -108,7 +108,7 @@ fn replicas_get_all_rows_and_tombstones_with_their_times(
         cluster.engine = Some(engine);
         let cluster = Cluster::found(cluster, 3, 3, TABLE).await;
         cluster.fill(All).await;
-        cluster.stop_hints();
+        cluster.set_hint_window(0);
         let alone = [
             "UPDATE k.t USING TIMESTAMP 1234 SET v = 1 WHERE p = 0",
             "UPDATE k.t USING TTL 900 SET v = 2 WHERE p = 1",
@@ -242,7 +242,7 @@ fn counters_keep_their_totals() {
     run(1, async {
         let cluster = Cluster::new(3, 3, "CREATE TABLE k.t (p int PRIMARY KEY, n counter)").await;
         const ADD: &str = "UPDATE k.t SET n = n + 1 WHERE p = 0";
-        cluster.stop_hints();
+        cluster.set_hint_window(0);
         for member in &cluster.members {
             member.run_alone(&[ADD]).await;
         }
@@ -358,7 +358,7 @@ fn a_write_time_in_the_future_is_refused(
         let member = cluster.node(2);
         let tomorrow = member.machine.sim.clock.wall_micros() + 86_400_000_000;
         let write = write.replace("{}", &tomorrow.to_string());
-        cluster.stop_hints();
+        cluster.set_hint_window(0);
         if is_late {
             cluster.convert_until(BEFORE_HOLD).await;
             member.run_alone(&[&write]).await;
@@ -410,6 +410,46 @@ fn a_node_that_misses_the_end_serves_no_stale_read() {
         behind.end_injections();
         cluster.await_conversion().await;
         assert_eq!(behind.keys("k.t").await, [0]);
+    });
+}
+
+#[test]
+fn it_waits_for_hints_and_for_the_checks_of_views() {
+    run(1, async {
+        let cluster = Cluster::new(3, 3, TABLE).await;
+        let member = cluster.node(2);
+        member.run(One, VIEW).await;
+        cluster.stop_hints();
+        member.run_alone(&["INSERT INTO k.t (p) VALUES (0)"]).await;
+        member.run(One, CONVERT).await;
+        sleep(10 * SECOND).await;
+        assert!(
+            member
+                .conversion()
+                .await
+                .starts_with("waiting: 127.0.0.2 has hints")
+        );
+        member.inject("view_check_compare", HOLD);
+        let losses = &member.node.shards[0].replica.view_backlog().losses;
+        losses.note(None, node_replica::LossCause::TooLarge);
+        sleep(SECOND).await;
+        cluster.release("rpc_send_hints");
+        let reason = || {
+            let state = member.state();
+            let id = state.schema.table("k", "t").unwrap().id;
+            state
+                .conversion(id)
+                .unwrap()
+                .reason
+                .clone()
+                .unwrap_or_default()
+        };
+        until("it waits for the check", || {
+            reason().contains("check a view")
+        })
+        .await;
+        cluster.release("view_check_compare");
+        cluster.await_conversion().await;
     });
 }
 

@@ -131,7 +131,7 @@ impl Cluster {
         cluster
     }
 
-    fn set_hint_window(&self, seconds: u32) {
+    pub(super) fn set_hint_window(&self, seconds: u32) {
         self.members
             .iter()
             .for_each(|member| member.set_hints(|hints| hints.window = seconds * SECOND));

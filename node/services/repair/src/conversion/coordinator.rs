@@ -30,6 +30,8 @@ const HOLD_TIME: Duration = Duration::from_millis(700);
 /// That grows after so many attempts were too slow, as they are between distant data centers, and up to this time.
 const SLOW_ATTEMPTS_MAX: u32 = 3;
 const HOLD_TIME_MAX: Duration = Duration::from_secs(10);
+/// Holds that have grown are this much further apart, so that the table stays available for most of the time.
+const PAUSE_FACTOR: u32 = 30;
 /// After a round that was shorter, the next one does not pause.
 const SHORT_ROUND: Duration = Duration::from_secs(5);
 
@@ -191,7 +193,8 @@ impl<'p> Coordinator<'p> {
         tracing::info!(table = %id, reason, "the conversion of a table has not ended; retrying");
         self.report(0, Some(reason)).await?;
         self.failures += 1;
-        Ok(BACKOFF.without_jitter(self.failures - 1))
+        let backoff = BACKOFF.without_jitter(self.failures - 1);
+        Ok(backoff.max((self.hold_time - HOLD_TIME) * PAUSE_FACTOR))
     }
 
     fn leads(&self) -> bool {
@@ -243,6 +246,12 @@ impl<'p> Coordinator<'p> {
             is_urgent |= last <= SHORT_ROUND;
             let took = self.round(is_urgent).await?;
             let has_gained = took < last * 3 / 4;
+            if is_urgent && !has_gained && took > HOLD_TIME_MAX {
+                let seconds = took.as_secs();
+                return Err(Setback::Failed(format!(
+                    "the repairs do not keep up with the writes, and a round takes {seconds} s; write less for a while"
+                )));
+            }
             if is_urgent && (took <= self.hold_time / 3 || !has_gained) {
                 break;
             }

@@ -9,6 +9,7 @@ use cql_types::{PartitionKey, TableId, WriteTime};
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use node_cluster::{ClusterState, Conversion, ConversionStage};
+use node_coordinator::RequiredChecks;
 use node_env::{Deadline, NodeClock, injected_bug};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -175,12 +176,16 @@ impl Conversions {
         while !has_built_indexes(node, id) {
             sleep(BUILD_INTERVAL).await;
         }
+        check_views(node, &tables).await?;
+        // The replica that has acknowledged a hinted write may have lost it since, and a converted table takes no hints.
+        let hinted = node.hints.delivered(node.env.clock.write_time(), &[]);
+        let hinted = Deadline::after(DELIVERY_TIMEOUT).run(hinted).await;
+        hinted.map_err(|_| not_ready("has hints that it has not delivered yet"))?;
         let delivered = Deadline::after(DELIVERY_TIMEOUT)
             .run(await_deliveries(node, &table, false))
             .await;
-        delivered.map_err(|_| {
-            not_ready("has hints of writes at ANY, or view updates, that it cannot deliver")
-        })??;
+        delivered
+            .map_err(|_| not_ready("has hints or view updates that it has not delivered yet"))??;
         share.repair(node).await
     }
 
@@ -236,7 +241,9 @@ impl Conversions {
         tables: &[TableId],
         hold: Hold,
     ) -> Result<WriteTime, NodeError> {
-        if !hold.of_views {
+        if hold.of_views {
+            check_views(node, tables).await?;
+        } else {
             // A request that was slow to be parsed may have begun its write after the drain.
             node.group0.drain().wait_past(hold.version - 1).await;
             await_deliveries(node, table, true).await?;
@@ -270,6 +277,18 @@ fn has_built_indexes(node: &RepairContext, table: TableId) -> bool {
     let mut indexes = stored.into_iter().flat_map(|table| table.indexes());
     indexes
         .all(|index| index.is_attached() || node.storage.index_status(table, index.number).is_built)
+}
+
+/// Fails while one of these tables is a view that may have lost updates. Once it is converted, it must never be stale.
+async fn check_views(node: &RepairContext, tables: &[TableId]) -> Result<(), NodeError> {
+    let stored = RequiredChecks::new(&node.coordinator).load().await;
+    let (required, _) = stored.map_err(|error| NodeError::Failed(error.to_string()))?;
+    if required.into_iter().any(|(view, _)| tables.contains(&view)) {
+        return Err(not_ready(
+            "has yet to check a view that may have lost updates; see `messina nodetool tasks list view_check`",
+        ));
+    }
+    Ok(())
 }
 
 async fn settle(

@@ -16,7 +16,7 @@ const SELECT: &str = "SELECT p FROM k.t";
 fn the_last_writes_reach_all_replicas() {
     assert_needed(node_repair::bugs::ConvertWithoutLastRepair, async |bugs| {
         let cluster = unbalanced(bugs, 3, 3, TABLE).await;
-        cluster.stop_hints();
+        cluster.set_hint_window(0);
         cluster.convert_until(BEFORE_HOLD).await;
         let writes = [
             "INSERT INTO k.t (p) VALUES (0)",
@@ -129,6 +129,7 @@ fn a_group_begins_above_the_write_times_of_its_rows() {
 fn no_hint_arrives_past_the_raft_log() {
     assert_needed(node_replica::bugs::WriteToFrozenTable, async |bugs| {
         let cluster = unbalanced(bugs, 3, 2, TABLE).await;
+        cluster.convert_until(BEFORE_HOLD).await;
         let holder = cluster.replicas(0).1[0];
         cluster.stop_hints();
         holder.inject("rpc_send_write", Action::Fail);
@@ -137,7 +138,7 @@ fn no_hint_arrives_past_the_raft_log() {
             .await
             .unwrap_err();
         cluster.release("rpc_send_write");
-        holder.run(One, CONVERT).await;
+        cluster.release(BEFORE_HOLD);
         cluster.await_conversion().await;
         cluster.release("rpc_send_hints");
         sleep(5 * SECOND).await;

@@ -23,6 +23,9 @@ const RECENT: Duration = Duration::from_secs(3_600);
 
 const WARNINGS_MAX: usize = 8;
 
+const WITH_VIEWS: &str = "The table has a materialized view, so once it is converted, each write is a transaction. \
+    One that exceeds the limits of a transaction, such as the DELETE of a large partition, is refused";
+
 /// The eventually consistent table that a statement asks to convert.
 pub(super) fn converted_table(
     statement: &Group0Statement,
@@ -43,7 +46,7 @@ pub(super) fn converted_table(
         .then_some(table.id)
 }
 
-/// The warnings for the recent statements of this node that a table will refuse once it is converted.
+/// The warnings of what a table will refuse once it is converted, above all of this node's recent statements.
 pub(super) fn usage_warnings(
     table: TableId,
     clients: &Clients,
@@ -67,7 +70,11 @@ pub(super) fn usage_warnings(
             ))
         }
     });
-    warnings.take(WARNINGS_MAX).collect()
+    let base = state.schema.table_by_id(table);
+    let views = base
+        .filter(|base| state.converted_with(base).count() > 1)
+        .map(|_| WITH_VIEWS.to_owned());
+    warnings.take(WARNINGS_MAX).chain(views).collect()
 }
 
 /// The warnings for the conversions that have begun since a schema. A schema batch does not wait for them.
