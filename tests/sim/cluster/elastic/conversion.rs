@@ -467,3 +467,12 @@ fn it_warns_of_batches_with_another_table() {
         member.run(One, batch).await;
     });
 }
+
+#[test]
+fn it_warns_of_two_replicas() {
+    run(1, async {
+        let cluster = Cluster::new(2, 2, TABLE).await;
+        let warnings = cluster.node(1).warnings(CONVERT).await;
+        assert!(warnings.contains("has two replicas"), "{warnings}");
+    });
+}

@@ -72,7 +72,8 @@ pub(crate) fn run(plan: &Plan, config: &ScenarioConfig) -> Result<Counts, String
     let variant = Variant {
         replication_factor: plan.factor,
         loses_nodes: true,
-        is_strong: plan.has(Feature::Strong),
+        is_strong: plan.has_raft_groups(),
+        converts: plan.has(Feature::Conversion),
         has_damage: config.has_damage,
         ..Variant::DEFAULT
     };

@@ -117,6 +117,8 @@ pub(crate) struct Variant {
     pub(crate) loses_nodes: bool,
     /// Whether the keyspace is strongly consistent.
     pub(crate) is_strong: bool,
+    /// Whether its tables may become strongly consistent at any time, and then need a majority of their replicas.
+    pub(crate) converts: bool,
     /// Whether self-healing is on, and nodes stay away for it.
     pub(crate) is_healing: bool,
     /// Whether bits flip, blocks tear and reads fail.
@@ -129,6 +131,7 @@ impl Variant {
         sync: SyncMode::Batch,
         loses_nodes: false,
         is_strong: false,
+        converts: false,
         is_healing: false,
         has_damage: false,
     };

@@ -26,6 +26,9 @@ const WARNINGS_MAX: usize = 8;
 const WITH_VIEWS: &str = "The table has a materialized view, so once it is converted, each write is a transaction. \
     One that exceeds the limits of a transaction, such as the DELETE of a large partition, is refused";
 
+const TWO_REPLICAS: &str = "The table has two replicas, so once it is converted, the loss of either node stops its writes. \
+    Raise the replication factor to 3";
+
 /// The eventually consistent table that a statement asks to convert.
 pub(super) fn converted_table(
     statement: &Group0Statement,
@@ -74,7 +77,11 @@ pub(super) fn usage_warnings(
     let views = base
         .filter(|base| state.converted_with(base).count() > 1)
         .map(|_| WITH_VIEWS.to_owned());
-    warnings.take(WARNINGS_MAX).chain(views).collect()
+    let replicas = (state.tablets.get(table))
+        .filter(|map| map.tablets().iter().any(|one| one.replicas.len() == 2))
+        .map(|_| TWO_REPLICAS.to_owned());
+    let warnings = warnings.take(WARNINGS_MAX);
+    warnings.chain(views).chain(replicas).collect()
 }
 
 /// The warnings for the conversions that have begun since a schema. A schema batch does not wait for them.

@@ -64,6 +64,7 @@ pub(super) fn leaves_a_copy(world: &World, victim: Option<&Host>, replicas: &Rep
         let factor = factor.min(world.coming_factor.get().unwrap_or(usize::MAX));
         match replicas {
             _ if tablet.raft_group.is_some() => 2 * lost < factor,
+            _ if world.variant.converts && 2 * lost >= factor => false,
             Replicas::EqualWithout(_) => equal_replicas_keep_a_copy(factor, lost, damaged),
             // Any fault may put one more node out, and no recovery waits for that one.
             Replicas::Unequal => lost + usize::from(world.variant.is_healing) <= factor / 2,
