@@ -13,7 +13,7 @@ from cassandra.protocol import ConfigurationException
 from conftest import TIMEOUT
 
 REPLICATION = "replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': %d}"
-VIEW = "CREATE MATERIALIZED VIEW {0}.a_view AS SELECT * FROM {0}.t WHERE p IS NOT NULL AND {1} PRIMARY KEY (d, p)"
+VIEW = "CREATE MATERIALIZED VIEW {0}.a_view AS SELECT * FROM {0}.t WHERE d IS NOT NULL AND {1} PRIMARY KEY (d, p)"
 
 
 def batch(*statements, version=None):
@@ -43,7 +43,7 @@ def shop(session, keyspace):
         batch(
             f"CREATE TABLE {keyspace}.t (p int PRIMARY KEY, d date, v text)",
             f"CREATE INDEX by_v ON {keyspace}.t (v) USING 'sai'",
-            VIEW.format(keyspace, "d IS NOT NULL"),
+            VIEW.format(keyspace, "p IS NOT NULL"),
         )
     )
     session.execute(f"INSERT INTO {keyspace}.t (p, d, v) VALUES (1, '2026-01-01', 'old')")
@@ -53,7 +53,7 @@ def shop(session, keyspace):
 @pytest.mark.parametrize(
     ("second", "error", "words"),
     [
-        (VIEW.format("{0}", "d > '2026-06-31'"), InvalidRequest, r"Statement 2 of the schema batch: .*line 3:"),
+        (VIEW.format("{0}", "p = 'two'"), InvalidRequest, r"Statement 2 of the schema batch: .*line 3:"),
         ("ALTER TABLE {0}.t DROP t", InvalidRequest, r"Statement 2 .*\(line 3:\d+ 't'\)"),
         ("ALTER TABLE {0}.t WITH gc_grace_seconds = -1", ConfigurationException, "Statement 2 "),
         ("CREATE TABLE {0}.t (p int PRIMARY KEY)", AlreadyExists, "already exists"),
@@ -83,7 +83,7 @@ def test_successors_under_the_same_names_have_none_of_the_old_data(session, node
             f"ALTER TABLE {shop}.t DROP v",
             f"ALTER TABLE {shop}.t ADD v text",
             f"CREATE INDEX by_v ON {shop}.t (v) USING 'sai'",
-            VIEW.format(shop, "d > '2026-06-30'"),
+            VIEW.format(shop, "p = 2"),
         )
     )
     session.execute(f"INSERT INTO {shop}.t (p, d, v) VALUES (2, '2026-07-01', 'old')")
@@ -143,8 +143,8 @@ def test_permissions_and_audit_follow_each_statement(start, connect):
         ann.execute(batch("DROP TABLE k.t", *own))
         assert rows(ann, "SELECT v FROM k.t") == []
         assert rows(admin, "LIST ALL PERMISSIONS OF bob") == []
-        log = rows(admin, "SELECT username, category, table_name, operation, error FROM system.audit_log")
-        assert [record[2:] for record in log if record[:2] == ("ann", "DDL")] == sorted(
+        log = admin.execute("SELECT username, category, table_name, operation, error FROM system.audit_log")
+        assert sorted(record[2:] for record in log if record[:2] == ("ann", "DDL")) == sorted(
             [("other", "DROP TABLE k.other", True), ("t", "DROP TABLE k.t", False)]
             + [("t", text, error) for text in own for error in (True, False, False)]
         )
@@ -163,7 +163,7 @@ def test_three_nodes_and_a_driver_see_one_change(start, connect):
                 "CREATE FUNCTION k.f(x u) CALLED ON NULL INPUT RETURNS int LANGUAGE java AS 'return 1;'",
                 "CREATE TABLE k.t (p int PRIMARY KEY, d date, v frozen<u>)",
                 "CREATE INDEX by_d ON k.t (d)",
-                VIEW.format("k", "d IS NOT NULL"),
+                VIEW.format("k", "p IS NOT NULL"),
             )
         )
 

@@ -30,7 +30,7 @@ fn with_table() -> Schema {
 #[test]
 fn each_statement_sees_the_earlier_ones() {
     let script = "DROP TABLE t; CREATE TYPE u (a int); CREATE TABLE t (p int PRIMARY KEY, v frozen<u>);
-        CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE p IS NOT NULL AND v = {a: 1} PRIMARY KEY (v, p)";
+        CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE p IS NOT NULL AND v IS NOT NULL PRIMARY KEY (v, p)";
     let schema = batch(&with_table(), script).unwrap();
     let [table, view] = ["t", "v"].map(|name| schema.table("ks", name).unwrap());
     assert_eq!(view.view.as_ref().unwrap().base, table.id);
@@ -41,8 +41,8 @@ fn each_statement_sees_the_earlier_ones() {
 
 #[rstest]
 #[case(
-    "CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE p IS NOT NULL AND d > '2026-06-31' PRIMARY KEY (d, p)",
-    "2026-06-31"
+    "CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE d IS NOT NULL AND p = 'two' PRIMARY KEY (d, p)",
+    "two"
 )]
 #[case(
     "CREATE FUNCTION f(a int) CALLED ON NULL INPUT RETURNS int LANGUAGE java AS 'return b;'",
