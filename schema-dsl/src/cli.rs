@@ -93,13 +93,7 @@ pub fn command() -> Command {
                 "Change a cluster so that it matches the files (`messina schema` only)",
             )
             .arg(flag("allow-destructive").help("Also take steps that lose data or break queries"))
-            .arg(
-                Arg::new("wait")
-                    .long("wait")
-                    .value_name("SECONDS")
-                    .value_parser(value_parser!(u32))
-                    .help("How long to wait for conversions, moves and builds [default: 60 for builds, and for the others until they end or stall for an hour]"),
-            )
+            .arg(wait_flag())
             .args(cql_client::args()),
             with_paths("breaking", "Report breaking changes since an older version").args([
                 path("against")
@@ -139,6 +133,14 @@ pub fn command() -> Command {
                 .about("Print this message or the help of a command")
                 .arg(Arg::new("COMMAND").action(ArgAction::Append)),
         ])
+}
+
+fn wait_flag() -> Arg {
+    Arg::new("wait")
+                    .long("wait")
+                    .value_name("SECONDS")
+                    .value_parser(value_parser!(u32))
+                    .help("How long to wait for conversions, moves and builds [default: 60 for builds, and for the others until they end or stall for an hour]")
 }
 
 fn import_command() -> Command {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use scylla::value::{CqlTimeuuid, CqlValue};
-use tokio::time::Instant;
 
 use super::connection::{Connection, Error};
 use crate::console::{Console, Outcome};
@@ -47,7 +46,7 @@ pub(super) async fn follow(
     console: &mut Console<'_>,
 ) -> Result<End, Error> {
     let mut running = Vec::from_iter(tasks.iter().map(|task| (task, String::new())));
-    let mut deadline = Instant::now() + limit.unwrap_or(STALL);
+    let mut left = limit.unwrap_or(STALL);
     let (mut pause, mut failures) = (PAUSES.0, 0);
     loop {
         let mut has_failed = false;
@@ -62,7 +61,7 @@ pub(super) async fn follow(
                     writeln!(console.problems, "{}", printable(&format!("{task}: {now}")))?;
                     shown = now;
                     if limit.is_none() {
-                        deadline = Instant::now() + STALL;
+                        left = STALL;
                     }
                 }
                 Ok(State::Running(_)) => {}
@@ -76,11 +75,12 @@ pub(super) async fn follow(
         if running.is_empty() {
             return Ok(End::Done);
         }
-        if Instant::now() >= deadline {
+        if left.is_zero() {
             let names = Vec::from_iter(running.iter().map(|(task, _)| task.to_string()));
             return Ok(End::Running(names.join(" and ")));
         }
-        tokio::time::sleep_until(deadline.min(Instant::now() + pause)).await;
+        tokio::time::sleep(pause.min(left)).await;
+        left = left.saturating_sub(pause);
         pause = PAUSES.1.min(pause * 2);
     }
 }

@@ -92,6 +92,11 @@ impl Draft {
         self.task.as_ref().is_some_and(Task::is_build)
     }
 
+    /// Does it give something a new name? Nothing else creates one by altering.
+    pub(super) fn renames(&self) -> bool {
+        self.creates.is_some() && self.stage == Stage::Alter
+    }
+
     /// Does it begin a conversion or a move?
     pub(super) fn takes_time(&self) -> bool {
         self.task.is_some() && !self.builds()

@@ -28,6 +28,19 @@ pub(super) fn find(start: &Trial, mut drafts: Vec<Draft>, wanted: &Schema) -> Se
     {
         draft.stage = Stage::Last;
     }
+    // Without the table, the copy cannot say what must wait for a rename.
+    let renamed = Vec::from_iter(
+        drafts
+            .iter()
+            .filter(|draft| draft.renames() && start.lacks_table_of(draft))
+            .map(|draft| draft.table.clone()),
+    );
+    let is_early = |draft: &mut Draft| draft.stage == Stage::Add && renamed.contains(&draft.table);
+    let early = Vec::from_iter(drafts.extract_if(.., is_early));
+    drafts.extend(early.into_iter().map(|draft| Draft {
+        stage: Stage::Alter,
+        ..draft
+    }));
     let mut waits = false;
     // Each way out is taken at most once for each index and view, so this ends.
     loop {

@@ -26,12 +26,7 @@ pub struct Refusal {
 pub(super) fn of_stuck(stuck: &[(Draft, Refused)], has_obstacles: bool) -> Vec<Refusal> {
     let (mut refusals, mut lacking) = (Vec::new(), Vec::<String>::new());
     let mut stuck = Vec::from_iter(stuck);
-    stuck.sort_by_key(|(draft, _)| {
-        (
-            draft.creates.is_none(),
-            !draft.step.statement.contains(" RENAME "),
-        )
-    });
+    stuck.sort_by_key(|(draft, _)| (draft.creates.is_none(), !draft.renames()));
     for (draft, refused) in stuck {
         let statement = &draft.step.statement;
         let words = || statement.split([' ', '\n', '.', ',', '(', ')', '<', '>']);

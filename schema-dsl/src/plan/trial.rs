@@ -9,6 +9,7 @@ use std::sync::Arc;
 use cql_plan::{DdlError, apply_ddl, compile_ddl};
 use cql_schema::{DataCenter, Delta, DryRun, Internals, Schema, SchemaError, describe_keyspace};
 use cql_syntax::{AlterTableAction, Statement, StatementKind, TableOption, parse_statement};
+use cql_types::Uuid;
 use schema_compiler::clause::tokens::{self, Kind};
 
 use super::drafts::Draft;
@@ -23,6 +24,9 @@ const OUTLINE: [&str; 3] = [
     "gc_grace_seconds",
     "transactional_mode",
 ];
+
+/// The IDs of the copy count up from here, clear of the small ones that files may give to tables.
+const FIRST_ID: Uuid = Uuid::from_u128(1 << 62);
 
 /// Why the copy does not take a statement.
 #[derive(Clone, Debug)]
@@ -68,7 +72,7 @@ fn proposer<'a>(schema: &Schema, names: impl Iterator<Item = &'a String>) -> Dry
 
 impl Trial {
     pub(super) fn of(live: &Live, server: &Server) -> Self {
-        let schema = Schema::empty(Default::default());
+        let schema = Schema::empty(FIRST_ID);
         // A keyspace can name a data center that has lost its last node.
         let named = live
             .schema

@@ -90,6 +90,16 @@ fn a_refused_table_is_one_error_whatever_depends_on_it() {
 }
 
 #[test]
+fn tables_can_have_small_ids() {
+    let table = |n: u8| {
+        format!(
+            "table k.t{n} {{; id 00000000-0000-0000-0000-00000000000{n}; options {{ cdc = true }}; partition p int; }}; "
+        )
+    };
+    cluster("").reach(&files(&String::from_iter((1..10).map(table))));
+}
+
+#[test]
 fn a_dropped_column_comes_back_only_as_the_server_allows() {
     let table =
         |column: &str| format!("table k.t {{; partition p int; clustering c int; {column}\n}}");

@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use cql_plan::apply_ddl;
 use cql_schema::{
-    DataCenter, DryRun, Internals, Schema, check_batch_step, describe_keyspace, finish_conversion,
+    DataCenter, Internals, Proposer, Schema, check_batch_step, describe_keyspace, finish_conversion,
 };
 use cql_syntax::{parse_statement, parse_statements};
+use cql_types::{TableId, Uuid, WriteTime};
 use schema_dsl::diagnostic::{has_errors, render};
 use schema_dsl::model::Model;
 use schema_dsl::plan::{self, Live, Plan, Product, Server, Task};
@@ -29,23 +30,52 @@ pub(crate) fn shown(plan: &Plan, files: &str) -> String {
     format!("{plan}{}", render(&sources, &plan.diagnostics(&sources)))
 }
 
+/// IDs that count up, far from those that a plan gives to the objects of its copy.
+#[derive(Clone)]
+struct Ids {
+    last: u128,
+    data_centers: Vec<DataCenter>,
+}
+
+impl Proposer for Ids {
+    fn table_id(&mut self) -> TableId {
+        TableId(self.version())
+    }
+
+    fn version(&mut self) -> Uuid {
+        self.last += 1;
+        Uuid::from_u128(self.last)
+    }
+
+    fn write_time(&self) -> WriteTime {
+        WriteTime(1)
+    }
+
+    fn data_centers(&self) -> Vec<DataCenter> {
+        self.data_centers.clone()
+    }
+}
+
 #[derive(Clone)]
 pub(crate) struct Cluster {
     pub(crate) schema: Schema,
     pub(crate) server: Server,
-    proposer: DryRun,
+    proposer: Ids,
 }
 
 impl Cluster {
     /// One that has executed the CREATE statements of these files, unless it refuses one.
     pub(crate) fn created(files: &str) -> Result<Self, String> {
-        let (schema, names) = (Schema::empty(uuid::Uuid::nil()), ["east", "west"]);
+        let (schema, names) = (Schema::empty(Uuid::nil()), ["east", "west"]);
         let data_centers = names.map(|name| DataCenter {
             name: Arc::from(name),
             nodes: 3,
         });
         let mut cluster = Self {
-            proposer: DryRun::new(&schema, data_centers.into()),
+            proposer: Ids {
+                last: 1 << 100,
+                data_centers: data_centers.into(),
+            },
             schema,
             server: Server {
                 data_centers: names.map(str::to_owned).into(),
