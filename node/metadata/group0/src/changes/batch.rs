@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cql_mutation::Mutation;
-use cql_schema::{Change as Statement, Schema};
+use cql_schema::{Change as Statement, Schema, SchemaError};
 use cql_types::{Space, TableId, Uuid, WriteTime};
 use node_cluster::{ClusterFeature, ClusterState, reload};
 use node_env::SeededRng;
@@ -29,6 +29,10 @@ use crate::request::{Author, SchemaBatch};
 use crate::state_id::{self, write_time};
 use crate::state_machine::apply::spaces_of;
 
+/// The bytes of rows that the statements of a batch may write before they are merged. Preparing a batch takes time in
+/// proportion to them, and group 0 does nothing else meanwhile.
+const WRITTEN_MAX: usize = 2 * COMMAND_MAX;
+
 /// The state that the statements of a batch leave, one after the other.
 #[derive(Debug)]
 struct Scratch {
@@ -37,6 +41,8 @@ struct Scratch {
     state: ClusterState,
     /// How many statements it has seen.
     count: usize,
+    /// The bytes of their rows.
+    written: usize,
     /// The time before that of the first statement.
     start: WriteTime,
 }
@@ -64,6 +70,7 @@ impl Scratch {
             initial: state.schema.clone(),
             state: state.clone(),
             count: 0,
+            written: 0,
             start,
         })
     }
@@ -93,6 +100,20 @@ impl Scratch {
             Proposal::NeedsSpace => unreachable!("no statement needs two spaces for each table"),
         };
         let rows = Group0Rows::try_from(std::mem::take(&mut draft.rows))?;
+        // The rows that only prepare a statement get a command of their own.
+        if !draft.outcome.is_partial {
+            self.written += rows
+                .mutations()
+                .iter()
+                .map(Mutation::encoded_len)
+                .sum::<usize>();
+        }
+        if self.written > WRITTEN_MAX {
+            let error = SchemaError::invalid(format!(
+                "The statements so far would take more than {WRITTEN_MAX} bytes in the Raft log if they came one by one, as each writes its whole table"
+            ));
+            return Err(error.help("split the batch").into());
+        }
         if !rows.mutations().is_empty() {
             let system_cache = Arc::new(self.state.system_cache.with(rows.mutations()));
             let reloaded = reload(&self.state, system_cache, rows.mutations());
@@ -187,8 +208,6 @@ struct Sum {
     /// Its rows and spaces are set at the end.
     draft: Draft,
     rows: Vec<Change<Group0>>,
-    /// The bytes of the rows that were added since they were last merged.
-    unmerged_bytes: usize,
     /// The tables that are created, truncated or dropped, and whether this node needs a new space for them.
     spaces: BTreeMap<TableId, bool>,
     captured: BTreeSet<TableId>,
@@ -198,18 +217,13 @@ struct Sum {
 
 impl Sum {
     /// `after` has seen the statement.
-    fn add(&mut self, step: Step, after: &Scratch) -> Result<(), Group0Error> {
+    fn add(&mut self, step: Step, after: &Scratch) {
         let Step {
             draft,
             rows,
             captured,
         } = step;
-        self.unmerged_bytes += bytes_of(&rows);
         self.rows.push(rows.into());
-        if self.unmerged_bytes > COMMAND_MAX / 4 {
-            let merged = self.take_rows()?;
-            self.rows.push(merged.into());
-        }
         for change in draft.spaces {
             let is_live = self.spaces.entry(change.table).or_default();
             *is_live = after.has_table(change.table) && (*is_live || change.live.is_some());
@@ -227,25 +241,11 @@ impl Sum {
                 None => self.warnings.push((warning, vec![after.count])),
             }
         }
-        Ok(())
-    }
-
-    /// Merges the rows. Statements that change one table write the same rows again, so only this shows their size.
-    fn take_rows(&mut self) -> Result<Group0Rows, Group0Error> {
-        self.unmerged_bytes = 0;
-        let merged = Group0Rows::try_from(Change::from_iter(self.rows.drain(..)))?;
-        match bytes_of(&merged) {
-            bytes if bytes > COMMAND_MAX => Err(Group0Error::TooLarge {
-                bytes,
-                limit: COMMAND_MAX,
-            }),
-            _ => Ok(merged),
-        }
     }
 
     /// The draft of the command, and the tables whose older writes it must fence off.
     fn finish(
-        mut self,
+        self,
         before: &ClusterState,
         after: &Scratch,
         free: &[Space],
@@ -255,7 +255,7 @@ impl Sum {
         if needed > free.len() {
             return Err(ApplyError::NeedsSpaces(needed).into());
         }
-        let rows = self.take_rows()?.into();
+        let rows = Change::from_iter(self.rows);
         let mut draft = Draft { rows, ..self.draft };
         let mut free = free.iter().copied();
         for (table, is_live) in self.spaces {
@@ -285,10 +285,6 @@ impl Sum {
     }
 }
 
-fn bytes_of(rows: &Group0Rows) -> usize {
-    rows.mutations().iter().map(Mutation::encoded_len).sum()
-}
-
 fn numbered((warning, numbers): &(String, Vec<usize>)) -> String {
     let plural = if numbers.len() == 1 { "" } else { "s" };
     let numbers = Vec::from_iter(numbers.iter().map(usize::to_string)).join(", ");
@@ -298,7 +294,7 @@ fn numbered((warning, numbers): &(String, Vec<usize>)) -> String {
 /// Makes the content of the command for a batch. No earlier state may have a time within [`micros`] before `state_id`.
 ///
 /// # Errors
-/// The schema has another version, a statement fails, or the rows are too large. [`ApplyError::NeedsSpaces`] if `spaces` are
+/// The schema has another version, or a statement fails. [`ApplyError::NeedsSpaces`] if `spaces` are
 /// too few.
 pub(super) fn propose_batch(
     batch: &SchemaBatch,
@@ -321,7 +317,7 @@ pub(super) fn propose_batch(
             let rows = step.rows.into();
             return Ok(Proposal::Change(Draft { rows, ..step.draft }));
         }
-        sum.add(step, &scratch)?;
+        sum.add(step, &scratch);
     }
     let (draft, captured) = sum.finish(state, &scratch, spaces)?;
     let proposal = if draft.rows.is_empty() {

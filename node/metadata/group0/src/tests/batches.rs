@@ -248,6 +248,15 @@ fn a_failing_statement_is_named_and_nothing_changes() {
 }
 
 #[test]
+fn rows_that_are_written_again_count_towards_the_limit() {
+    let mut world = cluster(&[FEATURES]);
+    let comments = (0..200).map(|number| set("a", "comment", &format!("{number:50000}")));
+    let changes = [create_table("k.a", "int")].into_iter().chain(comments);
+    let fate = batch(&mut world, 1, changes.collect());
+    assert!(is_refused(&fate, "split the batch"), "{fate:?}");
+}
+
+#[test]
 fn of_batches_for_one_version_exactly_one_commits() {
     let mut world = cluster(&[FEATURES; 3]);
     (world.loss, world.delay) = (10, 5);
