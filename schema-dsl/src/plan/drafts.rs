@@ -321,6 +321,11 @@ impl Writer<'_> {
             && is_mode(*owner, spec)
         {
             format!("the transactional mode of {} changes", table.qualified())
+        } else if let Change::IndexAdded(_, index) | Change::IndexChanged(_, (_, index)) = change
+            && index.is_unique
+            && !index.options.is_empty()
+        {
+            format!("the unique index {} has options", names::cql(&index.name))
         } else {
             return None;
         };

@@ -521,6 +521,9 @@ fn a_unique_index_can_ignore_case() {
     let old = STRONG.replace("on email", "on email unique");
     let new = old.replace("unique", "unique { case_sensitive = false }");
     let mut cluster = cluster(&old);
+    let mut older = cluster.clone();
+    older.server.product = Product::OlderMessina;
+    assert_eq!(older.plan(&files(&new)).obstacles.len(), 1);
     assert_eq!(cluster.reach(&files(&new)).steps.len(), 2);
     assert!(
         cluster

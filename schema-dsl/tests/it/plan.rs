@@ -13,7 +13,7 @@ use schema_dsl::diagnostic::render;
 use schema_dsl::plan::{self, Live, Plan, Product, Risk, Server};
 use schema_dsl::{Sources, compile, cql, import};
 
-use crate::cluster::model;
+use crate::cluster::{Cluster, model};
 
 fn data(path: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
@@ -63,6 +63,19 @@ fn plans(#[values("safe", "destructive", "impossible", "functions")] case: &str)
     let refusals = render(&sources, &plan.diagnostics(&sources));
     let mut mint = Mint::new(data(&format!("plan/{case}")));
     write!(mint.new_goldenfile("plan.cql").unwrap(), "{plan}{refusals}").unwrap();
+}
+
+#[rstest]
+#[case(&["keyspace/shop.tables"])]
+#[case(&["keyspace/functions.tables"])]
+#[case(&["plan/safe/old.tables", "plan/safe/new.tables"])]
+#[case(&["plan/destructive/old.tables", "plan/destructive/new.tables"])]
+#[case(&["plan/functions/old.tables", "plan/functions/new.tables"])]
+fn a_cluster_reaches_each_version(#[case] versions: &[&str]) {
+    let mut cluster = Cluster::created("").unwrap();
+    for path in versions {
+        assert_eq!(cluster.reach(&text(path)).parts.len(), 1);
+    }
 }
 
 #[rstest]
