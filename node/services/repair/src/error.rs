@@ -31,8 +31,8 @@ pub(crate) enum NodeError {
     #[error("is restoring the table from a backup; finish or abandon that first")]
     Restoring,
     /// Only the coordinator of a conversion is told these two.
-    #[error("has a write time {0} s in the future")]
-    FutureWrite(u64),
+    #[error("has a write time {seconds} s in the future among the tokens {first} to {last}")]
+    FutureWrite { seconds: u64, first: i64, last: i64 },
     #[error("{0}")]
     NotReady(String),
     #[error("has failed: {0}")]

@@ -315,6 +315,22 @@ fn it_goes_on_after_crashes(
     });
 }
 
+#[test]
+fn a_coordinator_that_backs_off_ends_the_hold_of_a_former_leader() {
+    run(1, async {
+        let cluster = Cluster::new(3, 3, TABLE).await;
+        let leader = cluster.node(cluster.leader().await);
+        leader.inject(BEFORE_HOLD, Action::Fail);
+        leader.run(One, CONVERT).await;
+        // By then the coordinator pauses for 30 s.
+        sleep(35 * SECOND).await;
+        let id = leader.state().schema.table("k", "t").unwrap().id;
+        let hold = node_group0::ConversionStep::Hold(7, node_cluster::ConversionStage::Draining);
+        leader.node.shared.group0.convert(id, hold).await.unwrap();
+        leader.insert(Quorum, "k.t", 0).await.unwrap();
+    });
+}
+
 #[rstest]
 fn it_can_be_cancelled_and_begun_again(#[values(BEFORE_HOLD, BEFORE_FINISH)] point: &str) {
     run(1, async {
@@ -368,7 +384,12 @@ fn a_write_time_in_the_future_is_refused(
             member.run_alone(&[&write]).await;
             let error = member.request(One, CONVERT).await.unwrap_err();
             assert_eq!(error.code(), Some(ErrorCode::Invalid));
-            assert!(error.to_string().contains("s in the future"), "{error}");
+            assert!(
+                error
+                    .to_string()
+                    .contains("s in the future among the tokens"),
+                "{error}"
+            );
         }
         assert!(
             member

@@ -52,7 +52,7 @@ impl From<RepairError> for Setback {
     fn from(error: RepairError) -> Self {
         match error {
             RepairError::Node {
-                error: NodeError::FutureWrite(_),
+                error: NodeError::FutureWrite { .. },
                 ..
             } => Self::Refused(format!(
                 "{error}, which all later writes would have to follow; convert it after that time, or copy the rows to another \
@@ -113,7 +113,7 @@ impl Members<'_> {
                 let what = match step {
                     ConvertStep::Round { .. } | ConvertStep::Repair(_) => "repair its tablets",
                     ConvertStep::Drain(_) | ConvertStep::Seal(_) => {
-                        "finish its writes, hints and batches"
+                        "finish, flush and survey its writes"
                     }
                     ConvertStep::DrainViews(_) => "deliver its view updates",
                 };
@@ -155,9 +155,28 @@ impl<'p> Coordinator<'p> {
                 tracing::debug!(table = %id, %error, "failed to record the state of a conversion; retrying");
                 POLL_INTERVAL
             });
-            sleep(pause).await;
+            self.pause(pause).await;
         }
         id
+    }
+
+    /// Ends early if the conversion is cancelled, or if another leader has begun a hold, which it may leave behind.
+    async fn pause(&self, time: Duration) {
+        let (node, id) = (self.members.node(), self.members.table());
+        let is_unchanged = || {
+            let state = node.states.load();
+            let table = state.schema.table_by_id(id);
+            table.is_some_and(|table| table.is_converting())
+                && (state.conversion(id)).is_some_and(|one| one.stage == ConversionStage::Repairing)
+        };
+        let _is_over = Deadline::after(time)
+            .run(async {
+                sleep(POLL_INTERVAL).await;
+                while is_unchanged() {
+                    sleep(POLL_INTERVAL).await;
+                }
+            })
+            .await;
     }
 
     /// Releases the writes and records the cause. Returns how long to wait.

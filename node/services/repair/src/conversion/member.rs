@@ -178,9 +178,17 @@ impl Conversions {
         }
         check_views(node, &tables).await?;
         // The replica that has acknowledged a hinted write may have lost it since, and a converted table takes no hints.
+        // A hint follows its tablet, so those for a node that is no replica now count too.
         let hinted = node.hints.delivered(node.env.clock.write_time(), &[]);
         let hinted = Deadline::after(DELIVERY_TIMEOUT).run(hinted).await;
-        hinted.map_err(|_| not_ready("has hints that it has not delivered yet"))?;
+        hinted.map_err(|_| {
+            let oldest = node.hints.delivered_until().into_iter();
+            let target = oldest.min_by_key(|(_, time)| *time);
+            let target = target.map_or_else(|| "others".to_owned(), |(host, _)| node.name_of(host));
+            NodeError::NotReady(format!(
+                "has hints for {target} that it has not delivered yet"
+            ))
+        })?;
         let delivered = Deadline::after(DELIVERY_TIMEOUT)
             .run(await_deliveries(node, &table, false))
             .await;
@@ -206,9 +214,11 @@ impl Conversions {
         // As for a restore: the DROP of a column goes by the clock, and would leave the values of later writes.
         let ahead = found.newest.0.saturating_sub(clock.request_time().0);
         if ahead > 0 && !NodeClock::is_tolerable(ahead) {
-            return Err(NodeError::FutureWrite(
-                ahead.unsigned_abs().div_ceil(1_000_000),
-            ));
+            return Err(NodeError::FutureWrite {
+                seconds: ahead.unsigned_abs().div_ceil(1_000_000),
+                first: found.newest_among.0.0,
+                last: found.newest_among.1.0,
+            });
         }
         Ok(found)
     }

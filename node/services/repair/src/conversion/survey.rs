@@ -24,6 +24,8 @@ use crate::undecided::{Undecided, undecided_page};
 pub(super) struct Findings {
     /// No write time is later.
     pub(super) newest: WriteTime,
+    /// The first and the last token of the range that has that time.
+    pub(super) newest_among: (Token, Token),
     /// The partitions with an undecided value.
     pub(super) undecided: Vec<PartitionKey>,
     /// Those of them that had the same value in the survey before.
@@ -102,11 +104,14 @@ impl Surveys {
         let mut surveys = surveys.buffer_unordered(node.shards.len());
         let mut all = Findings {
             newest: WriteTime::MIN,
+            newest_among: (Token(i64::MIN), Token(i64::MAX)),
             undecided: Vec::new(),
             abandoned: Vec::new(),
         };
         while let Some(found) = surveys.try_next().await? {
-            all.newest = all.newest.max(found.newest);
+            if found.newest > all.newest {
+                (all.newest, all.newest_among) = (found.newest, found.newest_among);
+            }
             all.undecided.extend(found.undecided);
             all.abandoned.extend(found.abandoned);
         }
@@ -166,6 +171,7 @@ impl Surveys {
             .filter(|one| before.contains(&(one.token, one.ballot)));
         Ok(Findings {
             newest,
+            newest_among: (range.first, range.last),
             abandoned: abandoned.map(|one| one.key.clone()).collect(),
             undecided: found.into_iter().map(|one| one.key).collect(),
         })
