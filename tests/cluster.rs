@@ -25,6 +25,7 @@ mod nodetool;
 mod plaintext;
 mod recovery;
 mod released;
+mod renames;
 mod repair;
 mod report;
 mod resident_size;

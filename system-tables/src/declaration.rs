@@ -202,6 +202,7 @@ impl TableDeclaration {
             dependents: cql_schema::Dependents::default(),
             view: None,
             is_strongly_consistent: false,
+            renames: 0,
         })
         .map_err(DeclarationError::Columns)
     }

@@ -18,6 +18,7 @@ mod one_command;
 mod plans;
 pub(crate) mod point_in_time;
 mod random_times;
+mod renames;
 mod replicas;
 mod resume;
 mod s3;

@@ -103,6 +103,26 @@ def test_a_reader_follows_transactions_alters_and_truncations_until_a_gap(change
     assert "followed by a gap" in output and "delete state" in output
 
 
+def test_a_reader_follows_renames_and_resumes_under_the_new_name(spawn, address, changes, cql, keyspace):
+    create = f"CREATE TABLE $t (k int PRIMARY KEY, v int) WITH {CDC} AND {STRONG}"
+    cql(create)
+    reader = changes("--state", "state", "--heartbeats")
+    reader.expect("heartbeat")
+    cql("INSERT INTO $t (k, v) VALUES (1, 1)")
+    reader.expect('"set": {"v": 1}')
+    cql("ALTER TABLE $t RENAME v TO w", "ALTER TABLE $t RENAME TO u", create)
+    cql("INSERT INTO $t (k, v) VALUES (9, 9)", "INSERT INTO $u (k, w) VALUES (2, 2)")
+    reader.expect('"set": {"w": 2}')
+    reader.kill()
+    seen = {(line["table"], line["key"]["k"]) for line in reader.lines() if line["operation"] != "heartbeat"}
+    assert seen == {("t", 1), ("u", 2)}
+
+    cql("INSERT INTO $u (k, w) VALUES (3, 3)", "ALTER TABLE $u RENAME TO last")
+    assert f"which is now {keyspace}.last" in changes("--state", "state").end(1).text()
+    resumed = spawn("changes", "--host", address, f"{keyspace}.last", "--state", "state", "--until-caught-up")
+    assert resumed.end().lines()[-1]["delta"] == delta(set={"w": 3})
+
+
 def test_a_snapshot_resumes_after_a_kill(binary, address, changes, cql, keyspace, tmp_path):
     cql(f"CREATE TABLE $t (k int, c int, v text, PRIMARY KEY (k, c)) WITH {IMAGES} AND {STRONG}")
     # More than a pipe holds, so that the first run cannot finish.

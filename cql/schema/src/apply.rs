@@ -14,6 +14,7 @@ mod function;
 mod index;
 mod keyspace;
 mod proposer;
+mod rename;
 mod replication;
 mod table;
 mod transaction;

@@ -38,6 +38,7 @@ impl Table {
                 dependents: Dependents::default(),
                 view: None,
                 is_strongly_consistent: false,
+                renames: 0,
             },
         }
     }

@@ -97,6 +97,7 @@ pub fn log_table(base: &Table) -> Result<Option<Table>, SchemaError> {
         dependents: Dependents::default(),
         view: None,
         is_strongly_consistent: base.is_strongly_consistent,
+        renames: base.renames,
     });
     let mut table = table.map_err(|error| {
         SchemaError::invalid(format!(

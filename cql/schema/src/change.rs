@@ -6,6 +6,7 @@
 use cql_types::{ComponentOrder, TableId, WriteTime};
 
 use crate::annotation::AnnotationKind;
+use crate::column::ColumnId;
 use crate::constraint::Constraint;
 use crate::index::IndexTarget;
 use crate::mask::Mask;
@@ -242,6 +243,11 @@ pub enum AlterTableAction {
         /// Skip those that are missing.
         if_exists: bool,
     },
+    /// RENAME TO.
+    RenameTo {
+        /// The new name of the table, in the same keyspace.
+        name: String,
+    },
     /// ALTER column TYPE, which is always refused.
     AlterType {
         /// The column whose type would change.
@@ -430,6 +436,8 @@ pub struct CreateView {
     pub name: String,
     /// The base table that the WHERE clause was compiled for.
     pub base: TableId,
+    /// The name that the statement gives it.
+    pub base_name: String,
     /// The selected columns; `None` for `*`. An empty list, which only a restore gives, is `*` without the static columns.
     pub columns: Option<Vec<String>>,
     /// Names of the partition key's columns.
@@ -438,8 +446,8 @@ pub struct CreateView {
     pub clustering: Vec<String>,
     /// CLUSTERING ORDER BY; empty if not written.
     pub clustering_order: Vec<(String, ComponentOrder)>,
-    /// The columns that the WHERE clause names.
-    pub restricted: Vec<String>,
+    /// The columns that the WHERE clause names, and those that it was compiled for.
+    pub restricted: Vec<(String, ColumnId)>,
     /// See [`crate::MaterializedView::where_clause`].
     pub where_clause: String,
     /// See [`crate::MaterializedView::selection`].

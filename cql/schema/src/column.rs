@@ -116,8 +116,8 @@ impl ColumnKind {
     }
 }
 
-/// Name of a static or regular column in stored rows: unique in its table. It stays the column's own when it is dropped,
-/// and only a column of that name gets it again.
+/// Name of a static or regular column in stored rows: unique in its table. It stays the column's own when it is renamed
+/// or dropped, and only a column that is added under the name of the dropped one gets it again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ColumnNumber(pub u16);
 
@@ -139,7 +139,7 @@ impl fmt::Display for ColumnNumber {
 /// A column that was dropped, and perhaps added again since.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DroppedColumn {
-    /// Name it had.
+    /// The name under which it can be added again, or has been. If a renamed column takes it, this one gets `dropped_column_N`.
     pub name: Arc<str>,
     /// Type it had.
     pub ty: CqlType,

@@ -190,6 +190,7 @@ impl ViewParts {
             dependents: Dependents::default(),
             view: Some(Arc::new(view)),
             is_strongly_consistent: base.is_strongly_consistent,
+            renames: base.renames,
         })
         .map_err(|error| SchemaError::invalid(error.to_string()))
     }

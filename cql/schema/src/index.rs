@@ -162,6 +162,14 @@ impl Index {
         })
     }
 
+    /// Lets its `target` name its columns as they are called in `columns`.
+    pub(crate) fn follow_columns(&mut self, columns: &[Column]) {
+        let own = self.columns();
+        let own = own.filter_map(|id| columns.iter().find(|column| column.id() == id));
+        let texts = Vec::from_iter(own.map(|column| self.target.text(column)));
+        self.options.insert(TARGET.to_owned(), texts.join(", "));
+    }
+
     /// Whether it refuses two rows with the same values.
     #[must_use]
     pub const fn is_unique(&self) -> bool {

@@ -40,6 +40,8 @@ pub struct Table {
     pub view: Option<Arc<View>>,
     /// Whether each of its tablets has a Raft group, because of its keyspace or its `transactional_mode`.
     pub is_strongly_consistent: bool,
+    /// How often it or a column outside its key was renamed. A view or CDC log has the count of its base table.
+    pub renames: u32,
     /// The table whose changes it has, if it is a CDC log. It shares the tablets of that table.
     pub cdc_base: Option<TableId>,
     /// The writes that it takes from superusers, if it is a system table. This comes with its declaration, and is not stored.
@@ -112,6 +114,8 @@ pub struct TableParts {
     pub view: Option<Arc<View>>,
     /// Whether each of its tablets has a Raft group, because of its keyspace or its `transactional_mode`.
     pub is_strongly_consistent: bool,
+    /// How often it or a column outside its key was renamed. A view or CDC log has the count of its base table.
+    pub renames: u32,
 }
 
 /// Why columns do not make a table.
@@ -164,6 +168,7 @@ impl Table {
             mut dependents,
             view,
             is_strongly_consistent,
+            renames,
         } = parts;
         if columns.len() > usize::from(ColumnNumber::MAX) {
             return Err(TablePartsError::TooManyColumns(columns.len()));
@@ -196,6 +201,7 @@ impl Table {
             dependents,
             view,
             is_strongly_consistent,
+            renames,
             cdc_base: None,
             system_writes: None,
             columns,
@@ -284,6 +290,7 @@ impl Table {
             dependents: self.dependents.clone(),
             view: self.view.clone(),
             is_strongly_consistent: self.is_strongly_consistent,
+            renames: self.renames,
         }
     }
 

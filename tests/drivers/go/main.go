@@ -57,6 +57,35 @@ func conditionalWrites(session *gocql.Session) {
 	expect("serial read", rows, []row{{"ck": 1, "v": 12}, {"ck": 2, "v": 20}})
 }
 
+func renames(session *gocql.Session) {
+	must(session.Query("CREATE TABLE dialogue_go.former (id int PRIMARY KEY, a text, b int)").Exec())
+	must(session.Query("CREATE MATERIALIZED VIEW dialogue_go.by_b AS SELECT * FROM dialogue_go.former " +
+		"WHERE id IS NOT NULL AND b IS NOT NULL PRIMARY KEY (b, id)").Exec())
+	must(session.Query("INSERT INTO dialogue_go.former (id, a, b) VALUES (1, 'one', 2)").Consistency(gocql.All).Exec())
+	read := func() row {
+		found := row{}
+		must(session.Query("SELECT a FROM dialogue_go.former WHERE id = 1").MapScan(found))
+		return found
+	}
+	expect("before the swap", read(), row{"a": "one"})
+	must(session.Query("ALTER TABLE dialogue_go.former RENAME a TO swap AND b TO a AND swap TO b").Exec())
+	expect("after the swap", read(), row{"a": 2})
+	must(session.Query("ALTER TABLE dialogue_go.former RENAME TO latter").Exec())
+	// The driver gathers events before it acts on them.
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+		keyspace, err := session.KeyspaceMetadata("dialogue_go")
+		must(err)
+		if table := keyspace.Tables["latter"]; table != nil && keyspace.Tables["former"] == nil {
+			expect("the renamed column", table.Columns["a"].Type.Type(), gocql.TypeInt)
+			expect("the base of the view", keyspace.MaterializedViews["by_b"].BaseTable.Name, "latter")
+			return
+		}
+		if time.Now().After(deadline) {
+			log.Fatal("the metadata lacks the rename")
+		}
+	}
+}
+
 func counters(session *gocql.Session) {
 	must(session.Query("CREATE TABLE dialogue_go.counted (id int PRIMARY KEY, hits counter)").Exec())
 	add := "UPDATE dialogue_go.counted SET hits = hits + ? WHERE id = ?"
@@ -176,6 +205,9 @@ func main() {
 	counters(session)
 	if os.Getenv("DIALOGUE_TRANSACTIONS") == "1" {
 		transactions(session)
+	}
+	if os.Getenv("DIALOGUE_RENAMES") == "1" {
+		renames(session)
 	}
 	if os.Getenv("DIALOGUE_CDC") == "1" {
 		changes(*cluster)

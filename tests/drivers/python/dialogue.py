@@ -482,6 +482,36 @@ def after(session, cluster):
     assert session.execute("SELECT name FROM simple WHERE id = 99").one().name == "after"
 
 
+def renames(session, cluster):
+    session.execute("CREATE TABLE former (id int PRIMARY KEY, a text, b int)")
+    session.execute("CREATE INDEX former_a ON former (a)")
+    session.execute("CREATE MATERIALIZED VIEW by_b AS SELECT * FROM former WHERE id IS NOT NULL AND b IS NOT NULL PRIMARY KEY (b, id)")
+    session.execute(SimpleStatement("INSERT INTO former (id, a, b) VALUES (1, 'one', 2)", consistency_level=ConsistencyLevel.ALL))
+
+    def follows(driver):
+        keyspace = driver.metadata.keyspaces[KEYSPACE]
+        table, index, view = keyspace.tables.get("latter"), keyspace.indexes.get("former_a"), keyspace.views.get("by_b")
+        return (
+            "former" not in keyspace.tables
+            and table and table.columns["a"].cql_type == "int" and list(table.views) == ["by_b"]
+            and index and (index.table_name, index.index_options["target"]) == ("latter", "b")
+            and view and (view.base_table_name, view.partition_key[0].name) == ("latter", "a")
+        )
+
+    other = connect(cluster.endpoints_resolved[0].address, cluster.port)
+    try:
+        watcher = other.connect(KEYSPACE)
+        select = watcher.prepare("SELECT a FROM former WHERE id = 1")
+        assert watcher.execute(select).one().a == "one"
+        session.execute("ALTER TABLE former RENAME a TO swap AND b TO a AND swap TO b")
+        assert watcher.execute(select).one().a == 2
+        session.execute("ALTER TABLE former RENAME TO latter")
+        assert "latter" in cluster.metadata.keyspaces[KEYSPACE].tables
+        wait_for(lambda: follows(cluster) and follows(other))
+    finally:
+        other.shutdown()
+
+
 def routed_reads(session):
     """Prints where the default policy, which is token-aware, sends each read, for ../routing.py."""
     select = session.prepare("SELECT name FROM simple WHERE id = ?")
@@ -505,6 +535,8 @@ def main():
                 print(f"python: {each.__name__} ok", flush=True)
             if os.environ.get("DIALOGUE_TRANSACTIONS") == "1":
                 transactions(session)
+            if os.environ.get("DIALOGUE_RENAMES") == "1":
+                renames(session, cluster)
         else:
             after(session, cluster)
             routed_reads(session)

@@ -33,8 +33,9 @@ ALTER TABLE t RENAME id TO key;
 SELECT * FROM t WHERE key = 1;
 -- key int | v int | w text
 -- 1       | 1     | null
-ALTER TABLE t RENAME v TO vv;
--- error INVALID: Cannot rename non PRIMARY KEY column v (line 1:21 'v'); select it under another name with AS, or add a column and copy the values [errors#definition]
+ALTER TABLE t RENAME v TO vv AND vv TO v;
+-- differs from Cassandra: `RENAME` takes every column, also a regular, static or indexed one.
+-- updated table $KS.t
 ALTER TABLE t WITH comment = 'about' AND gc_grace_seconds = 100;
 -- updated table $KS.t
 SELECT comment, gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = '$KS' AND table_name = 't';

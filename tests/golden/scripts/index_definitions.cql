@@ -411,9 +411,11 @@ ALTER TABLE t DROP IF EXISTS m;
 ALTER TABLE t DROP (d, s);
 -- error INVALID: Cannot drop column s because it has dependent secondary indexes (Mixed) (line 1:23 's') [errors#definition]
 ALTER TABLE t RENAME c TO c2;
--- error INVALID: Cannot rename column c because it has dependent secondary indexes (t_b_idx) (line 1:21 'c') [errors#definition]
-ALTER TABLE t RENAME q TO q2;
--- error INVALID: Cannot rename column q because it has dependent secondary indexes (one) (line 1:21 'q') [errors#definition]
+-- differs from Cassandra: `RENAME` takes every column, also a regular, static or indexed one.
+-- updated table $KS.t
+ALTER TABLE t RENAME c2 TO c;
+-- differs from Cassandra: `RENAME` takes every column, also a regular, static or indexed one.
+-- updated table $KS.t
 ALTER TABLE t RENAME p TO p2;
 -- updated table $KS.t
 ALTER TABLE t DROP ld;

@@ -369,6 +369,7 @@ fn alter_table(alter: &ast::AlterTable, scope: &Scope<'_>) -> Result<AlterTable,
             columns: pairs(names),
             if_exists: *if_exists,
         },
+        ast::AlterTableAction::RenameTo(name) => AlterTableAction::RenameTo { name: owned(name) },
         ast::AlterTableAction::AlterColumn { column, .. } => AlterTableAction::AlterType {
             column: column.as_str().to_owned(),
         },

@@ -17,11 +17,9 @@ pub(crate) fn query(create: &ast::CreateView, scope: &Scope<'_>) -> Result<Creat
     let names = |names: &[Name]| names.iter().map(|name| name.as_str().to_owned()).collect();
     let mut restricted = Vec::new();
     for relation in &create.relations {
-        restricted.extend(
-            restricted_columns(relation, base)?
-                .iter()
-                .map(|name| name.as_str().to_owned()),
-        );
+        for name in restricted_columns(relation, base)? {
+            restricted.push((name.as_str().to_owned(), column(base, name)?.id()));
+        }
     }
     let tests = Vec::from_iter(
         create
@@ -36,6 +34,7 @@ pub(crate) fn query(create: &ast::CreateView, scope: &Scope<'_>) -> Result<Creat
         keyspace: base.keyspace.to_string(),
         name: create.name.name.as_str().to_owned(),
         base: base.id,
+        base_name: base.name.to_string(),
         columns: selected(&create.selectors, base)?,
         partition_key: names(&create.primary_key.partition),
         clustering: names(&create.primary_key.clustering),

@@ -63,6 +63,7 @@ const PAGING: Paging<'static> = Paging {
 #[case("selectors")]
 #[case("terms")]
 #[case("ddl")]
+#[case("renames")]
 #[case("describe")]
 #[case("explain")]
 #[case("unsupported")]

@@ -117,11 +117,17 @@ const HABITS: &[(&str, Option<&str>)] = &[
     ("ALTER TABLE users ADD COLUMN email text", None),
     ("ALTER TABLE users ADD COLUMN date", None),
     ("ALTER TABLE users DROP COLUMN age", None),
+    ("ALTER TABLE users RENAME TO people", None),
+    ("ALTER TABLE users RENAME name TO fullname", None),
+    ("RENAME TABLE users TO people", Some("RENAME TO name")),
     (
-        "ALTER TABLE users RENAME TO people",
-        Some("CREATE TABLE ... LIKE"),
+        "ALTER TABLE users RENAME TO app.people",
+        Some("stays in its keyspace"),
     ),
-    ("ALTER TABLE users RENAME name TO fullname", Some("with AS")),
+    (
+        "ALTER MATERIALIZED VIEW v RENAME TO w",
+        Some("create it again"),
+    ),
     (
         "CREATE VIEW v AS SELECT * FROM users",
         Some("CREATE MATERIALIZED VIEW"),

@@ -1,15 +1,15 @@
 //! ALTER TABLE: ADD, DROP, RENAME, masks, constraints, TTL, WITH.
 
-use std::sync::Arc;
-
 use cql_types::{ComponentOrder, CqlType, WriteTime};
 
 use super::cdc_log::{check_not_log, follow_option};
 use super::column_rules::{check_constraints, check_ttl_column, checked_mask};
-use super::conversion::{altered_unique_indexes, check_views, set_mode};
-use super::follow_base::altered_views;
+use super::conversion::{check_views, set_mode};
+use super::follow_base::{altered_index_tables, altered_views};
+use super::rename::{rename_columns, rename_table};
 use super::table::{
-    MAX_COLUMNS, check_counters, check_tombstone_gc, find, read_column, static_without_clustering,
+    MAX_COLUMNS, check_counters, check_tombstone_gc, find, no_column, read_column,
+    static_without_clustering,
 };
 use super::transaction::{Transaction, table_error};
 use crate::annotation::Annotations;
@@ -19,7 +19,6 @@ use crate::column::{Column, ColumnKind, ColumnNumber, DroppedColumn};
 use crate::delta::Delta;
 use crate::error::SchemaError;
 use crate::keyspace::Keyspace;
-use crate::names;
 use crate::options::TransactionalMode;
 use crate::table::{Table, TableParts};
 use crate::types;
@@ -64,7 +63,7 @@ pub(super) fn alter(
     follow_option(Some(table), &mut after, transaction);
     check_views(transaction.schema, &after)?;
     let mut views = altered_views(transaction.schema, table, &after)?;
-    views.extend(altered_unique_indexes(table, &after));
+    views.extend(altered_index_tables(table, &after));
     let changes = views.into_iter().chain([after]).map(Into::into).collect();
     let mut delta = transaction.change_tables(&keyspace, version, changes);
     delta.warnings = warnings;
@@ -97,8 +96,9 @@ fn act(
         }
         AlterTableAction::DropCompactStorage => warnings.push(NOT_COMPACT.to_owned()),
         AlterTableAction::Rename { columns, if_exists } => {
-            rename(parts, table, columns, *if_exists)?;
+            rename_columns(parts, table, columns, *if_exists)?;
         }
+        AlterTableAction::RenameTo { name } => rename_table(parts, keyspace, name)?,
         AlterTableAction::AlterType { column } => {
             return Err(
                 SchemaError::invalid("Altering column types is no longer supported")
@@ -167,7 +167,8 @@ fn column_mut<'p>(
 
 /// Nothing to do: IF [NOT] EXISTS of single columns, or options set to what they are.
 fn unchanged(parts: &TableParts, table: &Table) -> bool {
-    parts.columns == table.columns()
+    parts.renames == table.renames
+        && parts.columns == table.columns()
         && parts.options == table.options
         && parts.dropped == table.dropped
 }
@@ -353,49 +354,6 @@ fn drop_columns(
     Ok(())
 }
 
-fn rename(
-    parts: &mut TableParts,
-    table: &Table,
-    names: &[(String, String)],
-    if_exists: bool,
-) -> Result<(), SchemaError> {
-    for (from, to) in names {
-        names::check_column(to)?;
-        let taken = parts.columns.iter().any(|column| *column.name == **to);
-        let Some(column) = parts
-            .columns
-            .iter_mut()
-            .find(|column| *column.name == **from)
-        else {
-            if if_exists {
-                continue;
-            }
-            return Err(no_column(table, from));
-        };
-        match column.kind {
-            ColumnKind::PartitionKey | ColumnKind::Clustering => {}
-            ColumnKind::Static | ColumnKind::Regular => {
-                return Err(SchemaError::invalid(format!(
-                    "Cannot rename non PRIMARY KEY column {from}"
-                ))
-                .at(from)
-                .help(
-                    "select it under another name with AS, or add a column and copy the values",
-                ));
-            }
-        }
-        if taken {
-            return Err(SchemaError::invalid(format!(
-                "Cannot rename column {from} to {to} in table '{}.{}'; another column with that name already exists",
-                table.keyspace, table.name
-            ))
-            .at(to));
-        }
-        column.name = Arc::from(to.as_str());
-    }
-    Ok(())
-}
-
 fn with(
     parts: &mut TableParts,
     table: &Table,
@@ -413,13 +371,4 @@ fn with(
     }
     parts.options = altered.options;
     Ok(altered.warnings)
-}
-
-pub(super) fn no_column(table: &Table, name: &str) -> SchemaError {
-    SchemaError::invalid(format!(
-        "Column {name} was not found in table '{}.{}'",
-        table.keyspace, table.name
-    ))
-    .at(name)
-    .did_you_mean(name, table.columns().iter().map(|column| &*column.name))
 }

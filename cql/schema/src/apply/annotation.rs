@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::alter_table::no_column;
 use super::cdc_log::{check_not_log, follow_option};
+use super::table::no_column;
 use super::transaction::{Transaction, event, table_error, type_event};
 use super::{table, user_type};
 use crate::annotation::{AnnotationKind, TypePart};

@@ -14,7 +14,6 @@ use super::transaction::{TableChange, Transaction, table_error};
 use super::view::check_strong;
 use crate::change::{AlterTable, AlterTableAction, Change, PropertyValue};
 use crate::delta::Delta;
-use crate::derived::index_table;
 use crate::error::SchemaError;
 use crate::keyspace::Keyspace;
 use crate::options::TransactionalMode;
@@ -76,13 +75,6 @@ pub(super) fn check_views(schema: &Schema, base: &Table) -> Result<(), SchemaErr
         })?;
     }
     Ok(())
-}
-
-/// The tables of the unique indexes of a strongly consistent table, if they get another mode with it.
-pub(super) fn altered_unique_indexes(before: &Table, after: &Table) -> Vec<Table> {
-    let has_changed = before.options.transactional_mode != after.options.transactional_mode;
-    let indexes = after.indexes().iter().filter(|_| has_changed);
-    Vec::from_iter(indexes.filter_map(|index| index_table(after, index)))
 }
 
 /// Makes a table that is being converted strongly consistent, with its views and its CDC log. Its global indexes become

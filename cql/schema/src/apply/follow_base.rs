@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cql_types::{UdtType, quoted};
 
 use crate::column::{Column, ColumnId, ColumnKind};
-use crate::derived::ViewParts;
+use crate::derived::{ViewParts, index_table};
 use crate::error::SchemaError;
 use crate::schema::Schema;
 use crate::table::Table;
@@ -69,6 +69,14 @@ pub(super) fn altered_views(
     Ok(altered)
 }
 
+/// The tables of the global and unique indexes, if they get another name or mode with their base table.
+pub(super) fn altered_index_tables(before: &Table, after: &Table) -> Vec<Table> {
+    let has_changed = before.name != after.name
+        || before.options.transactional_mode != after.options.transactional_mode;
+    let indexes = after.indexes().iter().filter(|_| has_changed);
+    Vec::from_iter(indexes.filter_map(|index| index_table(after, index)))
+}
+
 fn check_indexes(before: &Table, after: &Table) -> Result<(), SchemaError> {
     for index in before.indexes() {
         if index.is_unique() && after.options.default_time_to_live > 0 {
@@ -85,14 +93,10 @@ fn check_indexes(before: &Table, after: &Table) -> Result<(), SchemaError> {
             .iter()
             .filter(|_| index.is_unique() && !has_cell);
         let indexed = index.columns().filter_map(|id| before.column_by_id(id));
-        for column in indexed.chain(regulars) {
-            let verb = match after.column_by_id(column.id()) {
-                Some(new) if new.name == column.name => continue,
-                Some(_) => "rename",
-                None => "drop",
-            };
+        let mut needed = indexed.chain(regulars);
+        if let Some(column) = needed.find(|column| after.column_by_id(column.id()).is_none()) {
             return Err(SchemaError::invalid(format!(
-                "Cannot {verb} column {} because it has dependent secondary indexes ({})",
+                "Cannot drop column {} because it has dependent secondary indexes ({})",
                 column.name, index.name
             ))
             .at(&column.name));
@@ -110,17 +114,18 @@ fn depends_on(view: &Table, column: &Column) -> bool {
     let definition = view.view.as_ref().and_then(|view| view.materialized());
     let is_tested = definition.is_some_and(|view| {
         tokens(&view.where_clause)
-            .any(|(token, is_column)| is_column && token == quoted(&column.name))
+            .any(|(token, is_column)| is_column && spells(token, &column.name))
     });
     is_tested
         || view.column(&column.name).is_some()
         || (column.kind == ColumnKind::Regular && !is_keyed_by_cell)
 }
 
-/// Renames key columns, all at once.
+/// Renames columns, all at once.
 fn rename(parts: &mut ViewParts, renames: &[(&Arc<str>, &Arc<str>)]) {
     let clustering = parts.clustering.iter_mut().map(|(name, _)| name);
-    for name in parts.partition_key.iter_mut().chain(clustering) {
+    let key = parts.partition_key.iter_mut().chain(clustering);
+    for name in key.chain(&mut parts.regulars) {
         if let Some((_, to)) = renames.iter().find(|(from, _)| *from == name) {
             *name = Arc::clone(to);
         }
@@ -128,7 +133,7 @@ fn rename(parts: &mut ViewParts, renames: &[(&Arc<str>, &Arc<str>)]) {
     let renamed = tokens(&parts.where_clause).map(|(token, is_column)| {
         let found = renames
             .iter()
-            .find(|(from, _)| is_column && quoted(from) == token);
+            .find(|(from, _)| is_column && spells(token, from));
         found.map_or(Cow::Borrowed(token), |(_, to)| quoted(to))
     });
     parts.where_clause = renamed.collect();
@@ -149,7 +154,7 @@ pub(super) fn with_renamed_fields(
             match role {
                 Role::Name if token == "AND" => is_left_side = false,
                 Role::Name => {
-                    if let Some(column) = columns.find(|column| quoted(&column.name) == token) {
+                    if let Some(column) = columns.find(|column| spells(token, &column.name)) {
                         is_meant = is_meant && is_left_side
                             || column.ty.references_udt(&before.keyspace, &before.name);
                         is_left_side = true;
@@ -157,8 +162,7 @@ pub(super) fn with_renamed_fields(
                 }
                 Role::Field if is_meant => {
                     let mut fields = before.fields.iter().zip(&after.fields);
-                    if let Some((_, (to, _))) = fields.find(|((from, _), _)| quoted(from) == token)
-                    {
+                    if let Some((_, (to, _))) = fields.find(|((from, _), _)| spells(token, from)) {
                         return quoted(to);
                     }
                 }
@@ -169,6 +173,14 @@ pub(super) fn with_renamed_fields(
         definition.where_clause = renamed.collect();
     }
     Some(Arc::new(view))
+}
+
+/// Whether a piece of a printed clause is this name. It keeps the quotes that its author wrote, even needless ones.
+fn spells(token: &str, name: &str) -> bool {
+    let inner = token.strip_circumfix('"', '"');
+    inner.map_or(token == quoted(name), |inner| {
+        inner.replace("\"\"", "\"") == name
+    })
 }
 
 /// What a piece of a printed clause can be, by its neighbors.
@@ -196,9 +208,22 @@ fn pieces(mut rest: &str) -> impl Iterator<Item = (&str, Role)> {
     })
 }
 
-/// The pieces of a printed clause, each with whether it can name a column: a function or a field cannot.
+/// The pieces of a printed clause, each with whether it can name a column.
+///
+/// Only the left side of a relation can: on the right, the same word is a type or a part of a UUID. Keywords are printed in
+/// upper case, which no unquoted name has.
 fn tokens(clause: &str) -> impl Iterator<Item = (&str, bool)> {
-    pieces(clause).map(|(token, role)| (token, role == Role::Name))
+    let (mut is_left_side, mut is_in_between) = (true, false);
+    pieces(clause).map(move |(token, role)| {
+        let ends_left_side = |first: char| first.is_ascii_uppercase() || "=<>![".contains(first);
+        if token == "AND" {
+            is_left_side = !std::mem::take(&mut is_in_between);
+        } else if token.starts_with(ends_left_side) {
+            is_left_side = false;
+            is_in_between |= token == "BETWEEN";
+        }
+        (token, is_left_side && role == Role::Name)
+    })
 }
 
 /// The length of the string, quoted name, word or other character at the start of a printed clause.

@@ -105,6 +105,7 @@ pub(super) fn create(
         dependents: Dependents::default(),
         view: None,
         is_strongly_consistent,
+        renames: 0,
     })
     .map_err(|error| table_error(&error))?;
     check_counters(&table)?;
@@ -472,4 +473,13 @@ pub(super) fn find<'a>(
         .at(name)
         .did_you_mean(name, keyspace.table_names())),
     }
+}
+
+pub(super) fn no_column(table: &Table, name: &str) -> SchemaError {
+    SchemaError::invalid(format!(
+        "Column {name} was not found in table '{}.{}'",
+        table.keyspace, table.name
+    ))
+    .at(name)
+    .did_you_mean(name, table.columns().iter().map(|column| &*column.name))
 }

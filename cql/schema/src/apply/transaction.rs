@@ -86,7 +86,7 @@ impl Transaction<'_> {
         delta
     }
 
-    /// A delta in which tables of `keyspace` are dropped, new or changed. The last of these answers the statement.
+    /// A delta in which tables of `keyspace` are dropped, new, renamed or changed. The last of these answers the statement.
     pub(super) fn change_tables(
         &self,
         keyspace: &Keyspace,
@@ -106,18 +106,25 @@ impl Transaction<'_> {
                 }
                 TableChange::Put(table) => {
                     let after = Arc::<Table>::from(table);
+                    let before = self.schema.table_by_id(after.id).cloned();
+                    let former = before.as_ref().filter(|one| one.name != after.name);
+                    if let Some(former) = former {
+                        next.tables.remove_mut(&former.name);
+                        names.push(Arc::clone(&former.name));
+                        if !former.is_index() {
+                            delta.push_event(table_event(ChangeKind::Dropped, former));
+                        }
+                    }
                     next = next.with_table(Arc::clone(&after));
-                    match keyspace.tables.get(&after.name).map(Arc::clone) {
-                        Some(before) => (
-                            ChangeKind::Updated,
-                            Arc::clone(&after),
-                            Diff::Updated { before, after },
-                        ),
-                        None => (
-                            ChangeKind::Created,
-                            Arc::clone(&after),
-                            Diff::Created(after),
-                        ),
+                    // The protocol knows no renames, so clients learn of a new table.
+                    let kind = match (&before, former) {
+                        (Some(_), None) => ChangeKind::Updated,
+                        (Some(_), Some(_)) | (None, _) => ChangeKind::Created,
+                    };
+                    let table = Arc::clone(&after);
+                    match before {
+                        Some(before) => (kind, table, Diff::Updated { before, after }),
+                        None => (kind, table, Diff::Created(after)),
                     }
                 }
             };

@@ -46,6 +46,7 @@ pub(super) fn create(
             "The base table of '{name}' was dropped"
         )));
     };
+    check_names(create, &base)?;
     check_base(&base, transaction)?;
     let key = key_columns(create, &base)?;
     let regulars = regulars(create, &base, &key)?;
@@ -80,6 +81,21 @@ pub(super) fn create(
         warnings: altered.warnings,
         ..transaction.change_tables(&keyspace, version, vec![base.into(), view.into()])
     })
+}
+
+/// The statement may have been compiled before a rename, and would then select by other columns than it names.
+fn check_names(create: &CreateView, base: &Table) -> Result<(), SchemaError> {
+    let mut restricted = create.restricted.iter();
+    if *base.name == *create.base_name
+        && restricted.all(|(name, id)| base.column(name).is_some_and(|one| one.id() == *id))
+    {
+        return Ok(());
+    }
+    Err(SchemaError::invalid(format!(
+        "The base table of '{}' has just been renamed, or a column of it renamed or dropped",
+        create.name
+    ))
+    .help("check the names, and run the statement again"))
 }
 
 fn check_base(base: &Table, transaction: &Transaction<'_>) -> Result<(), SchemaError> {
@@ -188,7 +204,7 @@ fn key_columns<'t>(create: &CreateView, base: &'t Table) -> Result<Vec<&'t Colum
         &mut key
             .iter()
             .copied()
-            .filter(|column| !create.restricted.iter().any(|name| **name == *column.name)),
+            .filter(|column| !create.restricted.iter().any(|(_, id)| *id == column.id())),
     );
     let why = if !missing.is_empty() {
         format!(

@@ -87,12 +87,13 @@ fn start() -> (Schema, Ids) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
 
-    /// A number once given to a column never stands for another, whatever is added, dropped, renamed.
+    /// Whatever is added, dropped and renamed, a name has one number and a number one name, and no dropped value comes back.
     #[test]
-    fn a_column_number_belongs_to_one_name(actions in prop::collection::vec(action(), 1..30)) {
+    fn names_and_column_numbers_stay_in_pairs(actions in prop::collection::vec(action(), 1..30)) {
         let (mut schema, mut ids) = start();
-        let mut names: BTreeMap<ColumnNumber, Arc<str>> = BTreeMap::new();
+        let mut drops: BTreeMap<ColumnNumber, WriteTime> = BTreeMap::new();
         for action in actions {
+            let (before, is_rename) = (schema.clone(), matches!(action, AlterTableAction::Rename { .. }));
             let change = Change::AlterTable(AlterTable {
                 keyspace: "ks".to_owned(),
                 name: "t".to_owned(),
@@ -104,9 +105,21 @@ proptest! {
             };
             schema = delta.schema;
             let table = schema.table("ks", "t").unwrap();
-            for column in table.statics().iter().chain(table.regulars()) {
-                let name = names.entry(column.number).or_insert_with(|| Arc::clone(&column.name));
-                prop_assert_eq!(&*name, &column.name);
+            drops.extend(table.dropped.iter().map(|one| (one.number, one.dropped_at)));
+            prop_assert_eq!(drops.len(), table.dropped.len());
+            let cells = || table.statics().iter().chain(table.regulars());
+            for column in cells() {
+                prop_assert_eq!(column.void_until, drops.get(&column.number).copied());
+            }
+            let dropped = table.dropped.iter().map(|one| (&one.name, one.number));
+            let pairs = Vec::from_iter(cells().map(|one| (&one.name, one.number)).chain(dropped));
+            for (name, number) in &pairs {
+                prop_assert!(pairs.iter().all(|other| (other.0 == *name) == (other.1 == *number)));
+            }
+            if is_rename {
+                for old in before.table("ks", "t").unwrap().columns() {
+                    prop_assert_eq!(&table.column_by_id(old.id()).unwrap().ty, &old.ty);
+                }
             }
             prop_assert_eq!(&Table::from_parts(table.to_parts()).unwrap(), &**table);
             prop_assert_eq!(table.partition_key().len(), 1);

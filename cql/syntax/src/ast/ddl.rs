@@ -173,6 +173,8 @@ pub enum AlterTableAction {
         /// Old and new names.
         names: Vec<(Name, Name)>,
     },
+    /// `RENAME TO t`
+    RenameTo(Name),
     /// `ALTER a TYPE t`, which the database refuses.
     AlterColumn {
         /// The column whose type would change.

@@ -426,6 +426,7 @@ fn alter_table_action(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
         phrase([Keyword::Drop, Keyword::Compact, Keyword::Storage])
             .map(|_| AlterTableAction::DropCompactStorage),
         column_action(Keyword::Drop, drop_columns),
+        rename_table,
         column_action(Keyword::Rename, rename_columns),
         column_action(Keyword::Alter, alter_column),
         alter_ttl,
@@ -458,6 +459,13 @@ fn column_action<'a>(
         }
         rule(input.advance()).or(as_name)
     }
+}
+
+/// `TO` is reserved, so no column is meant.
+fn rename_table(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
+    let (input, _) = phrase([Keyword::Rename, Keyword::To]).parse(input)?;
+    let (input, name) = name("the new name of the table")(input)?;
+    Ok((input, AlterTableAction::RenameTo(name)))
 }
 
 fn rename_columns(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {

@@ -45,8 +45,16 @@ const DEFINITIONS: &[(&str, &str)] = &[
         "copy a definition with CREATE TABLE ... LIKE and rows with COPY TO and COPY FROM, or create a materialized view",
     ),
     (
+        "RENAME TO _ ^.",
+        "write the new name without a keyspace; a table stays in its keyspace",
+    ),
+    (
+        "^RENAME TO",
+        "create it again under the new name; only tables, columns and fields can be renamed",
+    ),
+    (
         "RENAME ^TO",
-        "create a table with the new name by CREATE TABLE ... LIKE, and move the rows with COPY TO and COPY FROM; only columns and fields can be renamed",
+        "create it again under the new name; only tables, columns and fields can be renamed",
     ),
     ("^UNIQUE", UNIQUE),
     ("UNIQUE ^(", UNIQUE),
@@ -132,6 +140,7 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("^( SELECT", SUBQUERY),
     ("^NOT EXISTS (", SUBQUERY),
     ("$ ^WITH", SUBQUERY),
+    ("$ ^RENAME TABLE", "write ALTER TABLE t RENAME TO name"),
     (
         "^UNION|INTERSECT|EXCEPT",
         "send each SELECT by itself, and combine the rows in the application",

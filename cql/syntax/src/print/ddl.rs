@@ -176,6 +176,7 @@ impl Display for AlterTableAction {
             }
             Self::DropCompactStorage => f.write_str(" DROP COMPACT STORAGE"),
             Self::Rename { if_exists, names } => rename(f, *if_exists, names),
+            Self::RenameTo(name) => write!(f, " RENAME TO {name}"),
             Self::AlterColumn { column, ty } => write!(f, " ALTER {column} TYPE {ty}"),
             Self::Mask {
                 if_exists,

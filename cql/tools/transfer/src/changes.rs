@@ -5,6 +5,7 @@
 mod cli;
 mod debezium;
 pub mod fuzz;
+mod identity;
 mod json;
 mod kafka;
 mod output;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use node_repository::Location;
-use node_snapshot::{Catalog, ColumnMap, Id, Names, StepError};
+use node_snapshot::{Catalog, ColumnMap, Id, LiveTables, Names, StepError};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -166,6 +166,9 @@ pub struct Wanted {
     /// Whether the latest time stands for the last state that has the names, which may be an earlier time or a backup alone.
     #[serde(default)]
     pub is_last: bool,
+    /// The tables that the names mean. The node that plans fills this in.
+    #[serde(skip)]
+    pub live: LiveTables,
 }
 
 /// What a restore reads. Its tasks are up to about a thousand for each saved node, and a few hundred for its archived writes.

@@ -7,7 +7,7 @@ use node_archive::{LATEST, timelines};
 use node_backup_format::restore::{Failure, Plan, Task, Wanted, Writes, time_text};
 use node_backup_format::{BackupId, Backups, Root};
 use node_env::ColdFromIter as _;
-use node_snapshot::{Catalog, Id, Names};
+use node_snapshot::{Catalog, Id, LiveTables};
 
 use crate::context::Node;
 use crate::restore_bases::{LAG_MICROS, cause_lines, missing_rows};
@@ -21,6 +21,10 @@ const ROLES_OF_BASE: &str = "the archive of that time is in the format of releas
                              if roles are restored, they are those of the backup, so repeat their later changes";
 
 pub(crate) async fn plan(node: &Node, backups: &Backups, wanted: &Wanted) -> Result<Plan, Failure> {
+    let wanted = &Wanted {
+        live: LiveTables::of_state(&node.service.states.load()),
+        ..wanted.clone()
+    };
     match wanted.at {
         Some(LATEST) if wanted.is_last => Box::pin(plan_last(node, backups, wanted)).await,
         Some(LATEST) => Box::pin(plan_latest(node, backups, wanted)).await,
@@ -160,12 +164,16 @@ fn referral(backup: BackupId, state: Wanted, loss: Option<String>) -> Plan {
 async fn newest_with_names(
     backups: &Backups,
     ids: &[BackupId],
-    names: &Names,
+    wanted: &Wanted,
 ) -> Result<Option<BackupId>, Failure> {
+    let names = &wanted.only;
     for &id in ids.iter().rev().take(SCHEMAS_MAX) {
         let has_names = names.0.is_empty()
             || match backups.schema(id).await {
-                Ok(mut schema) => schema.catalog.select(names).is_ok(),
+                Ok(mut schema) => {
+                    wanted.live.follow(&mut schema.catalog);
+                    schema.catalog.select(names).is_ok()
+                }
                 Err(error) if is_bad_object(&error) => true,
                 Err(error) => return Err(failure(error)),
             };
@@ -194,7 +202,7 @@ async fn plan_last(node: &Node, backups: &Backups, wanted: &Wanted) -> Result<Pl
         }
     }
     let (newest, names) = (last_of(backups, &ids)?, wanted.only.0.join(", "));
-    let found = newest_with_names(backups, &ids, &wanted.only).await?;
+    let found = newest_with_names(backups, &ids, wanted).await?;
     let id = found.unwrap_or(newest);
     let (began, ended, is_base) = match backups.root(id).await {
         Ok(root) => (root.began_at, root.ended_at, root.timeline.is_some()),
@@ -289,7 +297,8 @@ async fn plan_base(
     later: Option<Catalog>,
     wanted: &Wanted,
 ) -> Result<Plan, Failure> {
-    let schema = backups.schema(root.id).await.map_err(failure)?;
+    let mut schema = backups.schema(root.id).await.map_err(failure)?;
+    wanted.live.follow(&mut schema.catalog);
     let catalog = later.unwrap_or_else(|| schema.catalog.clone());
     let saved = BTreeMap::cold_from_iter(schema.catalog.tables.iter().map(|one| (one.id, one)));
     let mut bases = BTreeMap::new();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use node_archive::{Base, Index, LATEST, Losses, Run, Scope, Span, span_line, timelines};
 use node_backup_format::restore::{Failure, Wanted, time_text};
 use node_backup_format::{Backups, Root};
-use node_snapshot::{Catalog, Id, Names, SavedTable, decode_archived_schema};
+use node_snapshot::{Catalog, Id, SavedTable, decode_archived_schema};
 
 use crate::context::Node;
 use crate::restore_bases::{BaseBackups, LAG_MICROS, cause_lines, damaged_before, scope_of};
@@ -108,6 +108,20 @@ pub(crate) async fn read_schema(
     }
 }
 
+/// The same with the present names of the tables.
+async fn read_renamed(
+    backups: &Backups,
+    index: &Index,
+    wanted: &Wanted,
+    time: i64,
+) -> Result<Result<Schema, String>, Failure> {
+    let mut schema = read_schema(backups, index, time).await?;
+    if let Ok((catalog, _)) = &mut schema {
+        wanted.live.follow(catalog);
+    }
+    Ok(schema)
+}
+
 fn intervals_of(span: &Span, all: &BaseBackups) -> Intervals {
     let ids = Vec::from_iter(all.roots.iter().map(|root| root.id));
     let merged = span.merged(&all.bases).into_iter();
@@ -138,7 +152,7 @@ async fn find_way(
         let restore = likely.map(|base| (*base, time));
         let listed = Index::load_with_runs(&backups.repository, timeline, restore).await;
         let (index, runs) = listed.map_err(failure)?;
-        let schema = match read_schema(backups, &index, time.max(first)).await? {
+        let schema = match read_renamed(backups, &index, wanted, time.max(first)).await? {
             Ok(schema) => schema,
             Err(why) => {
                 let span = Span::of(&[index], &all.bases, &Scope::default());
@@ -335,7 +349,7 @@ async fn latest_in(
     (timeline, index): (Id, &Index),
     written_until: i64,
 ) -> Result<(Option<i64>, String), Failure> {
-    let catalog = match read_schema(backups, index, LATEST).await? {
+    let catalog = match read_renamed(backups, index, wanted, LATEST).await? {
         Ok((catalog, _)) => catalog,
         Err(why) => {
             let span = Span::of(std::slice::from_ref(index), &all.bases, &Scope::default());
@@ -367,9 +381,10 @@ async fn latest_in(
 async fn last_with_names(
     backups: &Backups,
     index: &Index,
-    names: &Names,
+    wanted: &Wanted,
     mut time: i64,
 ) -> Result<Option<i64>, Failure> {
+    let names = &wanted.only;
     if names.0.is_empty() {
         return Ok(Some(time));
     }
@@ -378,7 +393,7 @@ async fn last_with_names(
             break;
         };
         // A schema that cannot be read may be the right one, so the restore reports its error.
-        let Ok((mut catalog, _)) = read_schema(backups, index, time).await? else {
+        let Ok((mut catalog, _)) = read_renamed(backups, index, wanted, time).await? else {
             return Ok(Some(time));
         };
         if catalog.select(names).is_ok() {
@@ -396,7 +411,7 @@ async fn unsaved_in(
     wanted: &Wanted,
     (timeline, index): (Id, &Index),
 ) -> Result<(Unsaved, bool), Failure> {
-    let Ok((catalog, _)) = read_schema(backups, index, LATEST).await? else {
+    let Ok((catalog, _)) = read_renamed(backups, index, wanted, LATEST).await? else {
         return Ok((Unsaved::default(), false));
     };
     let tables = chosen(&catalog, wanted);
@@ -467,7 +482,7 @@ async fn find_end(
             latest_in(backups, &all, &wanted, (timeline, &index), written_until).await?;
         latest = latest.max(last);
         if let Some(time) = last.filter(|_| wanted.is_last && with_names < last) {
-            let found = last_with_names(backups, &index, &wanted.only, time).await?;
+            let found = last_with_names(backups, &index, &wanted, time).await?;
             with_names = with_names.max(found);
         }
         newest.get_or_insert((index.end(), causes));

@@ -56,7 +56,10 @@ impl Unsaved {
                     continue;
                 };
                 let then = catalog.as_ref();
-                let then = then.and_then(|then| then.table(&table.keyspace, &table.name));
+                let then = then.and_then(|then| {
+                    let itself = then.tables.iter().find(|one| one.id == table.id);
+                    itself.or_else(|| then.table(&table.keyspace, &table.name))
+                });
                 if then.is_some_and(|then| then.restore.is_none()) {
                     (one.1, *end) = (Some(last), None);
                 } else {

@@ -81,12 +81,21 @@ pub struct SavedTable {
     pub keyspace: String,
     /// Without quotes.
     pub name: String,
+    /// The name that it was saved under, if a restore knows it by another; see [`LiveTables`](crate::LiveTables).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved_as: Option<String>,
     /// Its ID.
     pub id: Id,
     /// The version of its definition.
     pub version: Id,
     /// The time of its last truncation, in microseconds.
     pub truncation: i64,
+    /// When it was created, if that was `WITH ID`. Release 0.5 has not saved this.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created_with_id: Option<i64>,
+    /// See [`Table::renames`].
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub renames: u32,
     /// Its CREATE statement.
     pub create: String,
     /// Without a marker.
@@ -113,6 +122,10 @@ pub struct SavedTable {
     pub disk_bytes: u64,
     /// Its data.
     pub ranges: Vec<SavedRange>,
+}
+
+fn is_zero<T: Default + PartialEq>(count: &T) -> bool {
+    *count == T::default()
 }
 
 /// A column.
@@ -336,6 +349,13 @@ impl Catalog {
         for name in &names.0 {
             match name.split_once('.') {
                 Some((keyspace, table)) if self.table(keyspace, table).is_none() => {
+                    let mut own = self.tables.iter().filter(|one| one.keyspace == keyspace);
+                    if let Some(one) = own.find(|one| one.saved_as.as_deref() == Some(table)) {
+                        return Err(format!(
+                            "the table that was saved as `{name}` is now `{}`; give that name",
+                            one.full_name()
+                        ));
+                    }
                     let hint = if table.ends_with(cql_schema::cdc::LOG_SUFFIX) {
                         "CDC logs are not saved"
                     } else {
@@ -472,9 +492,12 @@ impl SavedTable {
         Self {
             keyspace: table.keyspace.to_string(),
             name: table.name.to_string(),
+            saved_as: None,
             id: table.id.0.into(),
             version: table.version.into(),
             truncation: state.truncation(table.id).0,
+            created_with_id: state.created_with_id(table.id).map(|time| time.0),
+            renames: table.renames,
             create,
             annotations,
             functions: masks

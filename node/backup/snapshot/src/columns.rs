@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::catalog::SavedTable;
 use crate::cell_expiry::CellExpiry;
 
-/// From the columns of a saved table to those of the same names in another.
+/// From the columns of a saved table to those that [stand for them](SavedTable::column_in) in another.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct ColumnMap {
     /// Columns that are not here are left out.
@@ -78,7 +78,7 @@ impl ColumnMap {
             let (Some(from), name) = (column.number, &column.name) else {
                 continue;
             };
-            let to = match target.columns.iter().find(|other| other.name == *name) {
+            let to = match saved.column_in(column, target) {
                 Some(other) if other.definition == column.definition => other.number,
                 Some(other) => {
                     return Err(format!(
@@ -86,7 +86,7 @@ impl ColumnMap {
                         other.definition, column.definition
                     ));
                 }
-                None if target.dropped.contains(name) => None,
+                None if saved.is_renamed_in(target) || target.dropped.contains(name) => None,
                 None => return Err(format!("it lacks the saved column `{name}`")),
             };
             map.is_identity &= to == Some(from);

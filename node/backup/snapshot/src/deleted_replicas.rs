@@ -14,6 +14,7 @@ use system_tables::types::TabletStage;
 
 use crate::catalog::{Catalog, Names, SavedRange, SavedTable, ranges_of_tablets};
 use crate::manifest::{Content, Manifest};
+use crate::renames::LiveTables;
 use crate::store::Snapshots;
 
 /// So much of each range is read for an estimate of its size, and so many ranges of a table.
@@ -96,7 +97,9 @@ pub(crate) fn grown_manifests(
         catalog.tables.retain(|table| !table.ranges.is_empty());
         catalog.tables.first()?;
         if let Some(earlier) = snapshots.get(&tag) {
-            add_earlier(&mut catalog, &earlier.catalog);
+            let mut earlier = earlier.catalog.clone();
+            LiveTables::of_state(before).follow(&mut earlier);
+            add_earlier(&mut catalog, &earlier);
         }
         Some(Manifest {
             tag,

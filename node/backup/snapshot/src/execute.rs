@@ -83,7 +83,7 @@ pub(crate) async fn truncate(
         ));
     }
     if target.is_open(state) {
-        let truncated = group0.truncate(target.table, None, "restore: TRUNCATE");
+        let truncated = group0.truncate(target.table, None, None, "restore: TRUNCATE");
         truncated.await.map_err(step_error)?;
     }
     Ok(())

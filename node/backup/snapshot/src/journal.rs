@@ -64,6 +64,9 @@ pub struct Loss {
     pub name: String,
     /// For the rows of a table: its ID and its previous truncation.
     pub incarnation: Option<(Id, i64)>,
+    /// For a column, a view or an index: the ID of its table.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub table_id: Option<Id>,
     /// For a view or an index: the statement that makes it again.
     pub create: Option<String>,
 }

@@ -137,6 +137,7 @@ fn loss(kind: LossKind, keyspace: &str, table: &str, name: &str) -> Loss {
         table: table.to_owned(),
         name: name.to_owned(),
         incarnation: None,
+        table_id: None,
         create: None,
     }
 }
@@ -185,6 +186,7 @@ fn add_dropped(
         };
         let part = |kind, own: &str, create| Loss {
             create,
+            table_id: Some(table.id.0.into()),
             ..loss(kind, name, &table.name, own)
         };
         for view in before.schema.views_of(table) {
@@ -215,7 +217,8 @@ fn add_dropped(
         }
         for column in &now.dropped {
             let mut known = table.dropped.iter();
-            if !known.any(|old| old.name == column.name && old.dropped_at == column.dropped_at) {
+            if !known.any(|old| old.number == column.number && old.dropped_at == column.dropped_at)
+            {
                 losses.push(part(LossKind::Column, &column.name, None));
             }
         }

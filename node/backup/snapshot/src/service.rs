@@ -29,12 +29,13 @@ use crate::error::StepError;
 use crate::execute::{execute, truncate};
 use crate::format::Id;
 use crate::import::{Target, await_compactions};
-use crate::journal::RestoreRecord;
+use crate::journal::{Journal, RestoreRecord};
 use crate::location_check::LocationChecker;
 use crate::manifest::{Content, Manifest, check_tag};
 use crate::missing_rows::QueuedScan;
 use crate::plan::plan;
 use crate::reader::{Read, find_range, gone, read_chunk};
+use crate::renames::LiveTables;
 use crate::restore_activity::RestoreActivity;
 use crate::settle::{Settlement, TabletRun, settle, tablet_runs};
 use crate::stall_timeout::StallTimeout;
@@ -222,7 +223,7 @@ impl BackupService {
             Step::Cut(_) => return Err(StepError::Permanent("it was not routed".to_owned())),
             Step::CutRound(round) => respond(Box::pin(self.rounds().take(round)).await),
             Step::Take(take) => respond(&*self.take_snapshot(take, true, false, timeout).await?),
-            Step::ReadJournal(names) => respond(snapshots.journal.read(&names)),
+            Step::ReadJournal(names) => respond(self.read_journal(&names)),
             Step::Record(record) => self.record_restore(record, timeout).await?,
             Step::Job(order) => respond(self.pass_to_jobs(order).await?),
             Step::Restore(text) => respond(self.pass_to_restores(text, limits).await?),
@@ -247,7 +248,9 @@ impl BackupService {
                 offload(&env.spawn, "plan a restore", run).await?
             }
             Step::Find(tag) => respond(snapshots.get(&tag).as_deref()),
-            Step::FindAutomatic(names) => respond(snapshots.kept_tables(&names)),
+            Step::FindAutomatic(names) => {
+                respond(snapshots.kept_tables(&names, &self.live_tables()))
+            }
             Step::Clear(tag) => {
                 self.cuts.remove(&tag);
                 let cleared = snapshots.clear(Some(tag), Names::default());
@@ -303,6 +306,21 @@ impl BackupService {
             shards: &self.shards,
             cuts: &self.cuts,
         }
+    }
+
+    fn live_tables(&self) -> LiveTables {
+        LiveTables::of_state(&self.states.load())
+    }
+
+    /// Its losses name the tables as they are called now.
+    fn read_journal(&self, names: &Names) -> Journal {
+        let (mut journal, live) = (self.snapshots.journal.read(names), self.live_tables());
+        for statement in &mut journal.statements {
+            for loss in &mut statement.losses {
+                live.follow_loss(loss);
+            }
+        }
+        journal
     }
 
     async fn record_restore(

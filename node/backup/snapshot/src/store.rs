@@ -27,6 +27,7 @@ use crate::error::StepError;
 use crate::format::{decode_document, encode_document};
 use crate::journal::JournalFile;
 use crate::manifest::{Content, Manifest, check_tag};
+use crate::renames::LiveTables;
 use crate::step::KeptTable;
 
 /// The files and directories of a snapshot.
@@ -244,11 +245,13 @@ impl Snapshots {
         self.manifests.lock().values().cloned().collect()
     }
 
-    pub(crate) fn kept_tables(&self, names: &Names) -> Vec<KeptTable> {
+    pub(crate) fn kept_tables(&self, names: &Names, live: &LiveTables) -> Vec<KeptTable> {
         let mut found = Vec::new();
         for one in self.all().iter().filter(|one| one.is_of_drop_or_truncate()) {
             let tables = one.catalog.tables.iter();
-            let named = tables.filter(|table| names.has(&table.keyspace, Some(&table.name)));
+            let named = tables.filter(|table| {
+                names.has(&table.keyspace, live.name_of(table).or(Some(&table.name)))
+            });
             found.extend(named.map(|table| KeptTable {
                 tag: one.tag.clone(),
                 created_at: one.created_at,

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use cql_schema::{Change, Column, Schema, Table, is_staging_name};
+use cql_schema::{AlterTableAction, Change, Column, Schema, Table, is_staging_name};
 use cql_syntax::Permission;
 use system_tables::system;
 
@@ -15,7 +15,7 @@ use crate::user::visit_permissions;
 pub struct CheckedResource {
     /// The keyspace that it is or lies in.
     pub keyspace: Arc<str>,
-    /// The resource's name, the one in the statement, and those of the tables that the statement alters through it. A keyspace has none.
+    /// The resource's name, those in the statement, and those of the tables that the statement alters through it. A keyspace has none.
     pub names: Vec<Arc<str>>,
     /// Whether no grant would have been enough.
     pub needs_superuser: bool,
@@ -54,6 +54,11 @@ impl CheckedResource {
         });
         let mut names = checked.into_inner();
         names.extend(name.map(Arc::from));
+        if let Change::AlterTable(alter) = change
+            && let AlterTableAction::RenameTo { name } = &alter.action
+        {
+            names.push(name.as_str().into());
+        }
         let home = schema.keyspace(keyspace).into_iter();
         let tables = home.flat_map(|home| home.tables.values());
         let tables = tables.filter(|table| !table.is_cdc_log());

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use cql_schema::{Delta, Diff, Schema, SchemaError};
+use cql_schema::{Delta, Diff, Schema, SchemaError, Table};
 use cql_syntax::Permission;
 use cql_types::WriteTime;
 use system_tables::system::{
@@ -92,6 +92,7 @@ impl AccessChange {
 }
 
 /// The rights of whoever makes a keyspace, table or function, and the end of all rights on those that are dropped.
+/// Those on a renamed table move to its new name.
 pub fn permission_rows_for_schema_change(
     delta: &Delta,
     user: Option<&User>,
@@ -121,6 +122,9 @@ pub fn permission_rows_for_schema_change(
             Diff::Created(table) => writer.grant_to_creator(&Resource::from(&**table)),
             Diff::Dropped(table) if delta.schema.keyspace(&table.keyspace).is_some() => {
                 writer.revoke_from_all(&Resource::from(&**table))
+            }
+            Diff::Updated { before, after } if before.name != after.name => {
+                writer.move_grants(before, after);
             }
             Diff::Dropped(_) | Diff::Updated { .. } => {}
         }
@@ -518,6 +522,18 @@ impl Writer<'_> {
                 Diff::Updated { .. } => {}
             }
         }
+    }
+
+    /// No role gains a right: grants on the new name, which an import may have left without a table, end.
+    fn move_grants(&mut self, before: &Table, after: &Table) {
+        let (old, new) = (Resource::from(before), Resource::from(after));
+        for role in self.access.roles.values() {
+            let permissions = role.granted(&old);
+            if permissions != role.granted(&new) {
+                self.add(grant(&role.name, &new, permissions, self.at));
+            }
+        }
+        self.revoke_from_all(&old);
     }
 
     fn revoke_from_all(&mut self, resource: &Resource) {

@@ -4,7 +4,8 @@ use std::cell::Cell;
 use std::sync::Arc;
 
 use cql_schema::{
-    AnnotationTarget, Change, Schema, SchemaError, Signature, Table, is_staging_name,
+    AlterTableAction, AnnotationTarget, Change, Schema, SchemaError, Signature, Table,
+    is_staging_name,
 };
 use cql_syntax::Permission::{self, Alter, Create, Drop, Modify, Select};
 use cql_types::{TableId, Uuid};
@@ -349,6 +350,12 @@ pub(crate) fn visit_permissions(
         Change::AlterKeyspace(_) => check(Alter, &Resource::Keyspace(keyspace.into())),
         Change::DropKeyspace(_) => check(Drop, &Resource::Keyspace(keyspace.into())),
         Change::CreateTable(_) | Change::CreateType(_) => check(Create, &all_tables),
+        // To the clients of both names, it is a DROP and a CREATE.
+        Change::AlterTable(alter) if matches!(alter.action, AlterTableAction::RenameTo { .. }) => {
+            check(Alter, &table)?;
+            check(Drop, &table)?;
+            check(Create, &all_tables)
+        }
         Change::AlterTable(_) | Change::CreateIndex(_) => check(Alter, &table),
         Change::DropIndex(_) => alter_base(
             home.and_then(|home| home.index(own))

@@ -107,7 +107,10 @@ pub(crate) fn dependent_rows(diff: &Diff<Table>, at: WriteTime) -> Change<Group0
             keyspace_name: keyspace_name(),
             table_name: table_name(),
         };
-        let is_kept = |index: &&Index| after.is_some_and(|after| after.indexes().contains(index));
+        // An index that keeps its name is written over.
+        let is_kept = |index: &&Index| {
+            after.is_some_and(|after| after.indexes().iter().any(|one| one.name == index.name))
+        };
         for index in before.indexes().iter().filter(|index| !is_kept(index)) {
             let index_name = index.name.to_string();
             change.add(messina_indexes::delete_row(
@@ -184,6 +187,7 @@ pub(crate) fn dependent_rows(diff: &Diff<Table>, at: WriteTime) -> Change<Group0
         for index in table.indexes() {
             change.add(index_rows(table, index, at));
         }
+        change.add(next_index_row(diff.before(), table, at));
         for column in table.columns() {
             if let Some(mask) = &column.mask {
                 change.add(mask_row(table, column, mask, at));
@@ -221,12 +225,20 @@ fn index_rows(table: &Table, index: &Index, at: WriteTime) -> Change<Group0> {
         table_id: index.table.map(|id| id.0),
     };
     change.add(messina_indexes::upsert(&key, &row, at));
-    change.add(messina_indexes::set_next_number(
-        &key,
-        table.dependents.next_index.cast_signed(),
-        at,
-    ));
     change
+}
+
+/// No index number is used twice, so the count outlasts the indexes of a table, also under a new name.
+fn next_index_row(before: Option<&Arc<Table>>, table: &Table, at: WriteTime) -> Change<Group0> {
+    let next = table.dependents.next_index;
+    if table.indexes().is_empty() && next == before.map_or(0, |one| one.dependents.next_index) {
+        return Change::new();
+    }
+    let key = messina_indexes::Key {
+        keyspace_name: table.keyspace.to_string(),
+        table_name: table.name.to_string(),
+    };
+    messina_indexes::set_next_number(&key, next.cast_signed(), at)
 }
 
 /// Whether `column_masks` has a value as hexadecimal digits, as in Cassandra, because it has no other text.

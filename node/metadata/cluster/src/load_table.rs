@@ -19,6 +19,7 @@ use crate::cdc_rows::load_cdc_log;
 use crate::column_rule_rows::load_column_rules;
 use crate::dependent_rows::{mask_of, options_of_view};
 use crate::load_error::{LoadError, invalid, non_negative};
+use crate::schema_rows::RENAMES;
 use crate::system_cache::SystemTableCache;
 
 pub(crate) type UserTypes = BTreeMap<Arc<str>, Arc<UdtType>>;
@@ -33,6 +34,12 @@ pub(crate) fn load_with_dependents(
     let (keyspace, types) = (&*home.name, &home.types);
     let (id, name) = (TableId(row.id), row.table_name.clone());
     let full = || format!("table {keyspace}.{name}");
+    let renames = match row.extensions.get(RENAMES) {
+        None => 0,
+        Some(bytes) => <[u8; 4]>::try_from(bytes.as_slice())
+            .map(u32::from_be_bytes)
+            .map_err(|_| invalid(full(), "its count of renames is no int"))?,
+    };
     let Properties {
         version,
         partitioner,
@@ -69,6 +76,7 @@ pub(crate) fn load_with_dependents(
         dependents,
         view: None,
         is_strongly_consistent,
+        renames,
     };
     load_column_rules(system_cache, &mut parts)?;
     load_table_annotations(system_cache, &mut parts)?;
@@ -324,9 +332,10 @@ impl Numbers {
             invalid(full, "the next column number does not fit in 16 bits")
         })?;
         for row in rows {
-            // Older nodes gave a column that was added again a new number: the live one counts, else the last.
-            let is_live = |known: &system::messina_columns::Row| !known.retired;
-            if !(row.retired && numbers.by_name.get(&row.column_name).is_some_and(is_live)) {
+            // Older nodes gave a column that was added again a new number: the live one counts, else the one dropped last.
+            let rank = |row: &system::messina_columns::Row| (!row.retired, row.void_until);
+            let known = numbers.by_name.get(&row.column_name);
+            if known.is_none_or(|known| rank(known) <= rank(&row)) {
                 numbers.by_name.insert(row.column_name.clone(), row);
             }
         }

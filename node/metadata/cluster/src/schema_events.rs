@@ -39,7 +39,8 @@ pub fn schema_events(
         }
         let [had, has] = [before, after].map(|schema| tables_in(schema, old));
         let types = new.map(|new| &new.types);
-        events.extend(lost(&had, Some(&has)).map(|name| dropped(old, ChangeTarget::Table, name)));
+        let gone = had.values().filter(|table| !has_kept_name(&has, table));
+        events.extend(gone.map(|table| dropped(old, ChangeTarget::Table, &table.name)));
         let functions = function_events(Some(old), new).into_iter();
         events.extend(functions.filter(|event| event.change == ChangeKind::Dropped));
         events.extend(lost(&old.types, types).map(|name| dropped(old, ChangeTarget::Type, name)));
@@ -70,8 +71,13 @@ pub fn schema_events(
         events.extend(types.map(|(kind, name)| event(kind, ChangeTarget::Type, new, Some(name))));
         let functions = function_events(old, Some(new)).into_iter();
         events.extend(functions.filter(|event| event.change != ChangeKind::Dropped));
-        let [had, has] = [before, after].map(|schema| tables_in(schema, new));
-        let tables = changed(Some(&had), &has);
+        let [mut had, has] = [before, after].map(|schema| tables_in(schema, new));
+        had.retain(|_, table| has_kept_name(&has, table));
+        // Drivers ignore a view whose base table they do not know yet.
+        let is_view = |name: &str| has.get(name).is_some_and(|table| table.view.is_some());
+        let (views, tables): (Vec<_>, Vec<_>) =
+            changed(Some(&had), &has).partition(|(_, name)| is_view(name));
+        let tables = tables.into_iter().chain(views);
         events.extend(tables.map(|(kind, name)| event(kind, ChangeTarget::Table, new, Some(name))));
     }
     events
@@ -97,6 +103,13 @@ fn annotated_types<'a>(old: &'a Keyspace, new: &'a Keyspace) -> impl Iterator<It
 }
 
 type Objects<T> = BTreeMap<Arc<str>, Arc<T>>;
+
+/// The protocol knows no renames, so a table that has not is reported as dropped, and as created under its new name.
+fn has_kept_name(tables: &Objects<Table>, table: &Table) -> bool {
+    tables
+        .get(&table.name)
+        .is_some_and(|now| now.id == table.id)
+}
 
 /// The names of objects that are gone.
 fn lost<'a, T>(

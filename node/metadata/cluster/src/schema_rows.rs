@@ -2,6 +2,9 @@
 //!
 //! An object that was created or altered is written whole, over what was there; what it no longer has is deleted row by row.
 //! A dropped object loses its rows by deletions of the same write time, which only grows from change to change.
+//!
+//! Most rows of a table are keyed by names, so a rename deletes them all and writes them anew. A view keeps some keys when its
+//! base table is renamed, so those deletions are a microsecond earlier, which covers every earlier change and none of this one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,6 +26,9 @@ use crate::function_rows::{aggregate_rows, function_rows};
 
 /// The entry of `storage_options` that marks a vnode keyspace. Drivers take any `initial_tablets` to mean tablets.
 pub(crate) const VNODES: (&str, &str) = ("tablets", "disabled");
+
+/// The key in `extensions` of [`Table::renames`], as an `int`. It is absent until the first rename.
+pub(crate) const RENAMES: &str = "messina_renames";
 
 /// The `consistency` of a strongly consistent keyspace; others have none.
 pub(crate) const GLOBAL: &str = "global";
@@ -50,10 +56,53 @@ pub fn rows_of_delta(delta: &Delta, at: WriteTime) -> Change<Group0> {
         change.add(aggregate_rows(diff, at));
     }
     for diff in &delta.tables {
-        change.add(table_rows(diff, at));
-        change.add(dependent_rows(diff, at));
+        change.add(rows_by_id(diff, at));
+        match diff {
+            Diff::Updated { before, after } if row_keys(before) != row_keys(after) => {
+                let (old, new) = (Arc::clone(before), Arc::clone(after));
+                change.add(rows_by_name(&Diff::Dropped(old), at.previous()));
+                change.add(rows_by_name(&Diff::Created(new), at));
+            }
+            Diff::Created(_) | Diff::Updated { .. } | Diff::Dropped(_) => {
+                change.add(rows_by_name(diff, at));
+            }
+        }
     }
     change
+}
+
+/// The names by which the rows of a table are keyed: its own, and for a materialized view that of its base table.
+fn row_keys(table: &Table) -> (&str, Option<&str>) {
+    let view = table.view.as_ref().and_then(|view| view.materialized());
+    (&table.name, view.map(|view| &*view.base_name))
+}
+
+fn rows_by_name(diff: &Diff<Table>, at: WriteTime) -> Change<Group0> {
+    table_rows(diff, at).and(dependent_rows(diff, at))
+}
+
+/// The rows of a table's tablets, and of the build of a view.
+fn rows_by_id(diff: &Diff<Table>, at: WriteTime) -> Change<Group0> {
+    let (_, table) = diff.outcome();
+    let tablets = system::tablets::Key {
+        table_id: table.id.0,
+    };
+    match diff {
+        Diff::Dropped(_) => {
+            let mut change = system::tablets::delete_partition(&tablets, at);
+            if table.view.is_some() {
+                let key = system::messina_view_builds::Key {
+                    view_id: table.id.0,
+                };
+                change.add(system::messina_view_builds::delete_partition(&key, at));
+            }
+            change
+        }
+        Diff::Updated { before, after } if before.name != after.name => {
+            system::tablets::set_table_name(&tablets, &after.name, at)
+        }
+        Diff::Created(_) | Diff::Updated { .. } => Change::new(),
+    }
 }
 
 /// The rows of a keyspace that has only types and tables, such as one of the node's own.
@@ -63,9 +112,7 @@ pub fn rows_of_keyspace(keyspace: &Keyspace, at: WriteTime) -> Change<Group0> {
         change.add(type_row(ty, at));
     }
     for table in keyspace.tables.values() {
-        let created = Diff::Created(Arc::clone(table));
-        change.add(table_rows(&created, at));
-        change.add(dependent_rows(&created, at));
+        change.add(rows_by_name(&Diff::Created(Arc::clone(table)), at));
     }
     change
 }
@@ -204,22 +251,6 @@ fn table_rows(diff: &Diff<Table>, at: WriteTime) -> Change<Group0> {
     change.add(constraint_rows(diff, at));
     change.add(ttl_column_rows(diff, at));
     change.add(table_annotation_rows(diff, at));
-    if let Diff::Dropped(table) = diff {
-        change.add(system::tablets::delete_partition(
-            &system::tablets::Key {
-                table_id: table.id.0,
-            },
-            at,
-        ));
-    }
-    if let Diff::Dropped(table) = diff
-        && table.view.is_some()
-    {
-        let key = system::messina_view_builds::Key {
-            view_id: table.id.0,
-        };
-        change.add(system::messina_view_builds::delete_partition(&key, at));
-    }
     // The table of a global index follows from the rows of its index.
     if diff
         .before()
@@ -241,6 +272,7 @@ fn table_rows(diff: &Diff<Table>, at: WriteTime) -> Change<Group0> {
                 change.add(system_schema::columns::delete_row(&key, &clustering, at));
             }
         }
+        change.add(former_dropped_columns(before, diff.after(), at));
         if diff.after().is_none() {
             change.add(drop_table(before, at));
         }
@@ -269,6 +301,30 @@ fn column_clustering(
     )
 }
 
+/// Deletes the rows of dropped columns that have another name now, or whose table is gone.
+fn former_dropped_columns(
+    before: &Table,
+    after: Option<&Arc<Table>>,
+    at: WriteTime,
+) -> Change<Group0> {
+    let key = system_schema::dropped_columns::Key {
+        keyspace_name: before.keyspace.to_string(),
+    };
+    let kept = after.into_iter().flat_map(|after| &after.dropped);
+    let kept: BTreeSet<&str> = kept.map(|one| &*one.name).cold_collect();
+    let mut change = Change::new();
+    for dropped in &before.dropped {
+        if !kept.contains(&*dropped.name) {
+            let place = system_schema::dropped_columns::Clustering {
+                table_name: before.name.to_string(),
+                column_name: dropped.name.to_string(),
+            };
+            change.add(system_schema::dropped_columns::delete_row(&key, &place, at));
+        }
+    }
+    change
+}
+
 fn drop_table(table: &Table, at: WriteTime) -> Change<Group0> {
     let keyspace_name = table.keyspace.to_string();
     let table_name = table.name.to_string();
@@ -290,18 +346,6 @@ fn drop_table(table: &Table, at: WriteTime) -> Change<Group0> {
         },
         at,
     ));
-    for dropped in &table.dropped {
-        change.add(system_schema::dropped_columns::delete_row(
-            &system_schema::dropped_columns::Key {
-                keyspace_name: keyspace_name.clone(),
-            },
-            &system_schema::dropped_columns::Clustering {
-                table_name: table_name.clone(),
-                column_name: dropped.name.to_string(),
-            },
-            at,
-        ));
-    }
     change.add(system::messina_columns::delete_partition(
         &system::messina_columns::Key {
             keyspace_name,
@@ -340,6 +384,10 @@ fn options_row(table: &Table) -> system_schema::tables::Row {
             [
                 (CdcOptions::NAME, cdc::to_extension(options.cdc)),
                 (RateLimit::NAME, options.rate_limit.to_bytes()),
+                (
+                    RENAMES,
+                    (table.renames > 0).then(|| table.renames.to_be_bytes().to_vec()),
+                ),
                 (TombstoneGc::NAME, options.tombstone_gc.to_bytes()),
                 (
                     TransactionalMode::NAME,

@@ -17,6 +17,7 @@ mod draft;
 mod migration;
 mod prepare;
 mod propose;
+mod renames;
 mod restores;
 mod role_ids;
 mod topology;
@@ -244,7 +245,7 @@ impl PendingChanges {
                 .peers
                 .down_for_join(join, cx.machine.state(), cx.now.tick);
         }
-        if let ChangeKind::Truncate(table) = change.request.kind
+        if let ChangeKind::Truncate(table, _) = change.request.kind
             && let Err(rejection) = check_replicas_up(table, cx)
         {
             return change.respond(Err(rejection.into()), cx.out);
@@ -383,7 +384,7 @@ impl PendingChanges {
         request: Uuid,
         index: u64,
     ) -> Option<ChangeOutcome> {
-        if let ChangeKind::Truncate(table) = change.request.kind {
+        if let ChangeKind::Truncate(table, _) = change.request.kind {
             self.truncate = Some(PendingTruncate {
                 table,
                 index,

@@ -290,7 +290,8 @@ impl Group0Handle {
             .await
     }
 
-    /// Removes all rows of a table that were written before. A `timeout` replaces the node's option.
+    /// Removes all rows of a table that were written before. The table must still have its `name`, if one is given.
+    /// A `timeout` replaces the node's option.
     ///
     /// # Errors
     /// [`Group0Error`] if the truncation is invalid, is rejected or times out, or if the node stops.
@@ -301,6 +302,7 @@ impl Group0Handle {
     pub async fn truncate(
         &self,
         table: TableId,
+        name: Option<Arc<str>>,
         timeout: Option<Duration>,
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
@@ -323,7 +325,7 @@ impl Group0Handle {
             return outcome.map_err(|error| SchemaError::invalid(error.to_string()).into());
         }
         let timeout = timeout.unwrap_or_else(|| self.timeouts.load().truncate);
-        self.request(ChangeKind::Truncate(table), description, timeout)
+        self.request(ChangeKind::Truncate(table, name), description, timeout)
             .await
     }
 

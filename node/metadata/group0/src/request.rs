@@ -54,8 +54,8 @@ pub(crate) enum ChangeKind {
     Migration(MigrationStep),
     /// As `UpdateNode`; if that founds the cluster, its roles and service levels start at version 1.
     FoundAtVersion1(Versions),
-    /// Removes all rows of a table.
-    Truncate(TableId),
+    /// Removes all rows of a table, unless it no longer has the name that its statement gave.
+    Truncate(TableId, Option<Arc<str>>),
     /// Reports the base tokens from which this node has built a view.
     ViewBuild(TableId, BuiltTokens),
     /// Keeps the unique index with this table, whatever its build finds.

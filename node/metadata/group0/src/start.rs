@@ -172,7 +172,7 @@ async fn first_changes(
         );
         let description = "truncate a table whose data was discarded".to_owned();
         let deadline = Deadline::after(timeout);
-        task.change(ChangeKind::Truncate(table), description, deadline)
+        task.change(ChangeKind::Truncate(table, None), description, deadline)
             .await?;
     }
     Ok(())

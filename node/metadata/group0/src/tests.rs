@@ -7,6 +7,7 @@ mod cost;
 mod incomplete_ranges;
 mod messages;
 mod random_faults;
+mod renames;
 mod restores;
 mod scenarios;
 mod schema_details;

@@ -13,7 +13,7 @@ use crate::audit::Checks;
 use crate::authorization::Caller;
 use crate::failure;
 use crate::rights::Rights;
-use crate::statement::{Select, Statement};
+use crate::statement::{Select, Statement, StatementKind};
 
 /// In an error, this and the advice behind it follow the cause.
 const NOTHING_WRITTEN: &str = "; nothing was written";
@@ -24,6 +24,7 @@ impl Rights {
     pub(crate) fn readmit_select(&self, select: &Select) -> Result<(), ErrorBody> {
         self.readmit(|caller, state| {
             let plan = &select.plan;
+            check_name(plan.fragments_of().unwrap_or(plan.table()), state)?;
             caller
                 .check_select(plan, &mut Checks::default())
                 .map_err(denied)?;
@@ -77,6 +78,7 @@ impl Rights {
         bound: &BoundTransaction,
     ) -> Result<(), ErrorBody> {
         self.readmit(|caller, state| {
+            check_transaction_names(plan, state)?;
             caller
                 .check_transaction(plan, &mut Checks::default())
                 .map_err(denied)?;
@@ -95,6 +97,7 @@ impl Rights {
     /// Before the row that has failed a condition is sent.
     pub(crate) fn readmit_row(&self, table: &Table, shows_masks: bool) -> Result<(), ErrorBody> {
         self.readmit(|caller, state| {
+            check_name(table, state)?;
             caller
                 .check_table(Permission::Select, table)
                 .map_err(denied)?;
@@ -105,6 +108,7 @@ impl Rights {
     /// Before a statement is bound whose functions have run.
     pub(crate) fn readmit_statement(&self, statement: &Statement) -> Result<(), ErrorBody> {
         self.readmit(|caller, state| {
+            check_names(&statement.kind, state)?;
             let checked = caller.authorize(&statement.kind, state, &mut Checks::default());
             checked
                 .and_then(|()| caller.check_functions(statement.functions.as_deref()))
@@ -152,6 +156,46 @@ fn newest<'t>(table: &'t Table, state: &'t ClusterState) -> &'t Table {
     state.schema.table_by_id(table.id).map_or(table, |one| one)
 }
 
+/// Grants go by the name of a table, so those of the planned name may be gone by now, or be another table's.
+fn check_name(table: &Table, state: &ClusterState) -> Result<(), ErrorBody> {
+    fn names(table: &Table) -> (&str, Option<&str>) {
+        let view = table.view.as_ref().and_then(|view| view.materialized());
+        (&table.name, view.map(|view| &*view.base_name))
+    }
+    if names(table) == names(newest(table, state)) {
+        return Ok(());
+    }
+    // Drivers repeat a request that gets this code, and its names are then looked up again.
+    Err(ErrorBody::new(
+        ErrorKind::Overloaded,
+        format!(
+            "a table was renamed while the statement waited{NOTHING_WRITTEN}, repeat the statement"
+        ),
+    ))
+}
+
+fn check_transaction_names(plan: &TransactionPlan, state: &ClusterState) -> Result<(), ErrorBody> {
+    let mut tables =
+        (plan.reads().map(|read| read.table())).chain(plan.writes().map(|write| write.table()));
+    tables.try_for_each(|table| check_name(table, state))
+}
+
+fn check_names(kind: &StatementKind, state: &ClusterState) -> Result<(), ErrorBody> {
+    match kind {
+        StatementKind::Read(select) => {
+            let plan = &select.plan;
+            check_name(plan.fragments_of().unwrap_or(plan.table()), state)
+        }
+        StatementKind::Write(write) => {
+            let mut plans = write.plans().iter();
+            plans.try_for_each(|plan| check_name(plan.table(), state))
+        }
+        StatementKind::Transaction(one) => check_transaction_names(&one.plan, state),
+        StatementKind::Explain(explain) => check_names(&explain.explained, state),
+        StatementKind::Use(_) | StatementKind::Utility(_) => Ok(()),
+    }
+}
+
 /// Rejects a result that was planned with clear values of a column which is now masked for its client.
 fn check_masks(
     caller: &Caller,
@@ -160,8 +204,13 @@ fn check_masks(
     shows_masks: bool,
 ) -> Result<(), ErrorBody> {
     let is_exposed = |column: &Column| {
-        let old = planned.column(&column.name);
-        column.mask.is_some() && old.is_some_and(|old| !shows_masks || old.mask.is_none())
+        // A column may have been renamed, and those of a CDC log have no lasting numbers.
+        let old = [
+            planned.column_by_id(column.id()),
+            planned.column(&column.name),
+        ];
+        let mut old = old.into_iter().flatten();
+        column.mask.is_some() && old.any(|old| !shows_masks || old.mask.is_none())
     };
     if caller.sees_masks(current) && current.columns().iter().any(is_exposed) {
         // Drivers repeat a request that gets this code, and it then shows the masks.

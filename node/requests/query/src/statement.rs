@@ -274,11 +274,12 @@ impl Statement {
             ty: &marker.ty,
         });
         let columns = columns.as_deref().unwrap_or_default();
-        // The node may have forgotten the statement since, by a restart for one. Columns that it names stay as they are.
+        // The node may have forgotten the statement since, by a restart for one. Only a rename changes the columns that it names.
         let is_user_type = |ty: &CqlType| matches!(ty, CqlType::Udt { .. });
         let may_differ = |read: &ReadPlan| {
             // A function may have been dropped, and created with another return type.
             functions.is_some()
+                || read.table().renames > 0
                 || read.table().may_be_altered()
                     && (columns.len() == read.table().columns().len()
                         || columns.iter().any(|column| column.ty.any(&is_user_type)))

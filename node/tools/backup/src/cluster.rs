@@ -15,7 +15,8 @@ use node_nodetool::remote::{
 };
 use node_snapshot::{
     BackupReport, Chunk, ChunkInfo, Cursor, Description, Exported, Id, LimitedRequest, Limits,
-    Member, Message, Names, RESTORE_HEARTBEAT_INTERVAL, RangeProgress, SavedRange, Step, StepError,
+    LiveTables, Member, Message, Names, RESTORE_HEARTBEAT_INTERVAL, RangeProgress, SavedRange,
+    Step, StepError,
 };
 use serde::de::DeserializeOwned;
 
@@ -396,6 +397,14 @@ impl<'c> Cluster<'c> {
             .borrow_mut()
             .extend(members.map(|member| (member.host, member.address.clone())));
         Ok(description)
+    }
+
+    /// The tables of the keyspaces that `names` are in, under the names that they have now.
+    pub(crate) async fn live_tables(&self, names: &Names) -> Result<LiveTables, StepError> {
+        let keyspaces = names.0.iter().filter_map(|name| name.split('.').next());
+        let keyspaces = Names(keyspaces.map(str::to_owned).collect());
+        let live = self.describe(&keyspaces).await?;
+        Ok(LiveTables::of_catalog(&live.catalog))
     }
 
     /// Lets the node that is asked catch up with group 0, and returns the members.

@@ -5,37 +5,14 @@ use node_snapshot::{Catalog, Names, SavedColumn, SavedTable};
 
 use crate::cluster::Cluster;
 
-/// The column of `table` that stands for a saved one. A key column may have been renamed, so it goes by its position.
-fn column_in<'t>(
-    table: &'t SavedTable,
-    saved: &SavedTable,
-    index: usize,
-) -> Option<&'t SavedColumn> {
-    let column = saved.columns.get(index)?;
-    if column.number.is_none() && table.id == saved.id {
-        let place = saved
-            .columns
-            .iter()
-            .take(index)
-            .filter(|one| one.number.is_none())
-            .count();
-        return table
-            .columns
-            .iter()
-            .filter(|one| one.number.is_none())
-            .nth(place);
-    }
-    table.columns.iter().find(|one| one.name == column.name)
-}
-
 fn warning(copy: &SavedTable, original: &SavedTable, target: &SavedTable) -> Option<String> {
-    let is_masked = |table: &SavedTable, index: usize| {
-        column_in(table, copy, index).is_some_and(|one| one.is_masked)
+    let is_masked = |table: &SavedTable, column: &SavedColumn| {
+        let own = copy.column_in(column, table);
+        own.is_some_and(|own| own.is_masked)
     };
-    let columns = copy.columns.iter().enumerate();
-    let bare =
-        columns.filter(|(index, _)| is_masked(original, *index) && !is_masked(target, *index));
-    let bare = Vec::from_iter(bare.map(|(_, column)| quoted(&column.name)));
+    let columns = copy.columns.iter();
+    let bare = columns.filter(|column| is_masked(original, column) && !is_masked(target, column));
+    let bare = Vec::from_iter(bare.map(|column| quoted(&column.name)));
     bare.first()?;
     Some(format!(
         "{} has a mask on {}, which {} lacks, so each role that may read the copy sees the clear values. \
@@ -46,7 +23,7 @@ fn warning(copy: &SavedTable, original: &SavedTable, target: &SavedTable) -> Opt
     ))
 }
 
-/// `saved_names` are those of the tables of `copies` before they were renamed.
+/// `saved_names` are those of the tables of `copies` before `--as` renamed them.
 pub(crate) async fn warnings(
     cluster: &Cluster<'_>,
     saved_names: &[String],

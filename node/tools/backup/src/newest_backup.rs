@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use node_backup_format::{BackupId, Backups};
 use node_repository::Error;
-use node_snapshot::{Catalog, SavedTable};
+use node_snapshot::{Catalog, LiveTables, SavedTable};
 
 use crate::cluster::Cluster;
 use crate::repository::Repository;
@@ -47,9 +47,10 @@ impl Contents {
     fn of(
         mut catalog: Catalog,
         selection: Option<Selection>,
-        asked: &Selection,
+        (asked, live): (&Selection, &LiveTables),
         is_whole: impl Fn(&SavedTable) -> bool,
     ) -> Self {
+        live.follow(&mut catalog);
         let has_names = catalog.select(&asked.only).is_ok();
         let mut tables = catalog.tables;
         tables.retain(|table| asked.includes(table));
@@ -64,7 +65,7 @@ impl Contents {
     async fn read(
         repository: &Repository,
         (id, scheduled): &Listed,
-        asked: &Selection,
+        asked: (&Selection, &LiveTables),
     ) -> Result<Self, Error> {
         let Some(id) = *scheduled else {
             let backup = repository.backup(Some(id.as_str())).await?;
@@ -116,6 +117,7 @@ struct Search<'s> {
     cluster: &'s Cluster<'s>,
     repository: &'s Repository,
     asked: &'s Selection,
+    live: LiveTables,
     /// Whether a backup that has only some of the tables may be passed over.
     may_go_back: bool,
 }
@@ -124,7 +126,7 @@ impl Search<'_> {
     /// Returns a position in `all`, which has the newest backup first.
     async fn newest_with_names(&self, all: &[Listed]) -> Option<(usize, Option<Contents>)> {
         for (at, listed) in all.iter().enumerate().take(READ_MAX) {
-            match Contents::read(self.repository, listed, self.asked).await {
+            match Contents::read(self.repository, listed, (self.asked, &self.live)).await {
                 Ok(contents) if contents.has_names => return Some((at, Some(contents))),
                 Ok(_) => {}
                 // It may be the right one, so the restore reports the error.
@@ -152,7 +154,9 @@ impl Search<'_> {
                 }
                 break;
             }
-            let contents = match Contents::read(self.repository, listed, self.asked).await {
+            let contents = match Contents::read(self.repository, listed, (self.asked, &self.live))
+                .await
+            {
                 Ok(contents) => contents,
                 Err(error) => {
                     self.cluster.warn(&format!(
@@ -212,6 +216,7 @@ pub(crate) async fn choose_backup(
         cluster,
         repository,
         asked,
+        live: cluster.live_tables(&asked.only).await?,
         may_go_back: !is_renamed || !asked.only.0.is_empty(),
     };
     // If no backup has the names, the restore says which one the newest lacks.

@@ -166,6 +166,9 @@ impl Plan {
         ColumnMap::new(saved, target).map_err(|why| {
             format!("cannot restore into {name}: {why}; use another name with --as")
         })?;
+        let (renamed, dropped) = describe_columns(saved, target);
+        self.actions.extend(renamed);
+        self.warnings.extend(dropped);
         if has_transactional_mode(saved) && !has_transactional_mode(target) {
             self.warnings.push(format!(
                 "{name} was saved with a transactional_mode, but exists without one, and stays so. \
@@ -308,18 +311,43 @@ fn replica_count(map: &str) -> usize {
 /// A table voids the old values of a column that it has dropped, also once it has that column again. A replacement would
 /// discard the present rows and then lack a part of the saved ones.
 fn check_columns(saved: &SavedTable, target: &SavedTable) -> Result<(), String> {
-    for column in saved.columns.iter().filter(|one| one.number.is_some()) {
-        let own = target.columns.iter().find(|one| one.name == column.name);
-        if own.is_none_or(|own| own.void_until > column.void_until) {
-            return Err(format!(
-                "{} has dropped the column `{}` since, and cannot get its values back; use another name with --as, \
-                 or drop the table and repeat the command without --replace",
-                saved.full_name(),
-                column.name
-            ));
-        }
+    match dropped_columns(saved, target).next() {
+        Some(column) => Err(format!(
+            "{} has dropped the column `{column}` since, and cannot get its values back; use another name with --as, \
+             or drop the table and repeat the command without --replace",
+            saved.full_name()
+        )),
+        None => Ok(()),
     }
-    Ok(())
+}
+
+/// The saved columns whose values the target cannot show.
+fn dropped_columns<'s>(
+    saved: &'s SavedTable,
+    target: &'s SavedTable,
+) -> impl Iterator<Item = &'s str> {
+    let cells = saved.columns.iter().filter(|one| one.number.is_some());
+    let dropped = cells.filter(|column| {
+        let own = saved.column_in(column, target);
+        own.is_none_or(|own| own.void_until > column.void_until)
+    });
+    dropped.map(|column| column.name.as_str())
+}
+
+/// What becomes of the saved columns that the target has renamed or dropped.
+fn describe_columns(saved: &SavedTable, target: &SavedTable) -> (Vec<String>, Vec<String>) {
+    let name = saved.full_name();
+    let renamed = saved.columns.iter().filter_map(|column| {
+        let own = saved.column_in(column, target)?;
+        let (old, new) = (&column.name, &own.name);
+        (old != new).then(|| format!("{name}: the saved column `{old}` is now `{new}`"))
+    });
+    let dropped = dropped_columns(saved, target).map(|column| {
+        format!(
+            "{name} has dropped the column `{column}` since, so the rows come back without its values; a copy with --as has them"
+        )
+    });
+    (renamed.collect(), dropped.collect())
 }
 
 /// What becomes of the views and unique indexes that a strongly consistent table has.

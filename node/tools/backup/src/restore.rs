@@ -77,6 +77,28 @@ fn names(source: &Source) -> Vec<String> {
     Vec::from_iter(source.catalog.tables.iter().map(SavedTable::full_name))
 }
 
+/// A line for each table that was saved under another name.
+fn describe_renames(source: &Source) -> Vec<String> {
+    Vec::from_iter(source.catalog.tables.iter().filter_map(|table| {
+        let (name, saved_as) = (table.full_name(), table.saved_as.as_ref()?);
+        Some(format!("{name} was saved as {}.{saved_as}", table.keyspace))
+    }))
+}
+
+/// Describes the keyspaces that get the rows, and lets the saved indexes and views name the columns as those do.
+async fn describe_targets(
+    cluster: &Cluster<'_>,
+    source: &mut Source,
+) -> Result<Description, String> {
+    let live = cluster.describe(&keyspaces(source)).await?;
+    for saved in &mut source.catalog.tables {
+        if let Some(target) = live.catalog.table(&saved.keyspace, &saved.name) {
+            saved.follow_columns(target);
+        }
+    }
+    Ok(live)
+}
+
 /// Pins a scheduled backup before the first read. The pin runs out by itself, since the operator may resume or try another time.
 pub(crate) async fn run(
     cluster: &Cluster<'_>,
@@ -131,7 +153,7 @@ async fn restore(
     options: &RestoreOptions<'_>,
 ) -> Result<String, String> {
     source.is_replacement = options.replaces.is_some();
-    let saved_names = names(&source);
+    let (saved_names, renames) = (names(&source), describe_renames(&source));
     rename_and_place(&mut source, options)?;
     let is_undo =
         (source.is_automatic || options.undoes.is_some()) && names(&source) == saved_names;
@@ -141,13 +163,13 @@ async fn restore(
         cluster,
         lines: options.is_dry_run.then(Vec::new),
     };
-    report.introduce(&source, options);
+    report.introduce(&source, options, renames);
     if names(&source) != saved_names {
         let masks = masks::warnings(cluster, &saved_names, &source.catalog).await?;
         let ttls = expiry::prepare_copy(cluster, &mut source, options.removes_ttls).await;
         report.warn_of(masks.into_iter().chain(ttls));
     }
-    let live = cluster.describe(&keyspaces(&source)).await?;
+    let live = describe_targets(cluster, &mut source).await?;
     let mut announcing = pin!(cluster.announce_restore(&live.members, Names(names(&source))));
     let mut session = Session::find(cluster, &source, &live).await?;
     let is_loaded = targets(&source, &live.catalog)
@@ -267,11 +289,12 @@ impl Report<'_> {
         }
     }
 
-    fn introduce(&mut self, source: &Source, options: &RestoreOptions<'_>) {
+    fn introduce(&mut self, source: &Source, options: &RestoreOptions<'_>, renames: Vec<String>) {
         self.say(match &options.undoes {
             Some(statement) => format!("undoing {statement}, from {}", source.name),
             None => format!("restoring {}", source.name),
         });
+        renames.into_iter().for_each(|line| self.say(line));
         for line in source.missing_tokens.iter().flat_map(|text| text.lines()) {
             self.say(line.to_owned());
         }

@@ -91,7 +91,7 @@ pub(crate) async fn last_with_data(
     let snapshot = async || {
         let undoing = records.undo(cluster, live, &chosen.only, purpose.rename);
         let (statement, found) = undoing.await?;
-        let mut source = Source::snapshot(found, chosen);
+        let mut source = Source::snapshot(cluster, found, chosen).await;
         if let Ok(source) = &mut source
             && !loss.has_all_snapshots
         {

@@ -10,7 +10,7 @@ use node_archive::{LATEST, timelines};
 use node_backup_format::BackupId;
 use node_backup_format::restore::Wanted;
 use node_repository::{Access, Location};
-use node_snapshot::Description;
+use node_snapshot::{Description, LiveTables};
 
 use crate::arguments::{flag, id, number, option, target_at, text};
 use crate::cluster::Cluster;
@@ -228,6 +228,7 @@ async fn open_backup(
         except: selection.except.clone(),
         allows_missing_writes: given.get_flag("allow-missing-writes"),
         is_last: *state == State::Last,
+        live: LiveTables::default(),
     };
     let is_unencrypted = given.get_flag("unencrypted");
     if is_unencrypted && target.keys.is_some() {
@@ -253,7 +254,8 @@ async fn open_backup(
                                     "the location has the backup {id} of `messina backup`, and also archived writes, which may be later; give --at latest or --at {id}"
                                 ));
                             }
-                            let source = Source::backup(repository, id.as_deref(), selection);
+                            let source =
+                                Source::backup(cluster, repository, id.as_deref(), selection);
                             return Ok((source.await?, None));
                         }
                     }
@@ -313,7 +315,11 @@ async fn open_own(
                 Some(other) => format!("{why}\nIf a time is meant: {other}"),
                 None => why,
             })?;
-            return Ok((Source::snapshot(found, selection)?, None, None));
+            return Ok((
+                Source::snapshot(cluster, found, selection).await?,
+                None,
+                None,
+            ));
         }
         State::Undo => {
             let records = Records::read(cluster, live, &selection.only).await?;
@@ -322,7 +328,8 @@ async fn open_own(
                 statement,
                 is_old: false,
             };
-            return Ok((Source::snapshot(found, selection)?, None, Some(undone)));
+            let source = Source::snapshot(cluster, found, selection).await?;
+            return Ok((source, None, Some(undone)));
         }
         State::Last | State::Saved(..) => {}
     }

@@ -7,29 +7,13 @@ use cql_types::quoted;
 use node_env::{ColdFromIter as _, ColdSort as _};
 use node_snapshot::{
     Catalog, Dependent, Description, RestoreMarker, SavedKeyspace, SavedTable, Step, StepError,
-    keyspace_statements,
+    keyspace_statements, replace_name, replace_subject,
 };
 
 use crate::cluster::Cluster;
 
 pub(crate) fn qualified(keyspace: &str, name: &str) -> String {
     format!("{}.{}", quoted(keyspace), quoted(name))
-}
-
-/// The saved statements are those of DESCRIBE, where a name comes before any text of a user.
-fn replace_name(statement: &mut String, keyword: &str, old: &str, new: &str) -> bool {
-    let old = format!("{keyword} {old}");
-    statement
-        .find(&old)
-        .map(|at| statement.replace_range(at..at + old.len(), &format!("{keyword} {new}")))
-        .is_some()
-}
-
-/// Renames what a statement is about, whose name follows `word` and the kind of the object: `ON COLUMN k.t.c`.
-fn replace_subject(statement: &mut String, word: &str, old: &str, new: &str) -> bool {
-    let kind = statement.split(' ').skip_while(|one| *one != word).nth(1);
-    let keywords = format!("{word} {}", kind.unwrap_or_default());
-    replace_name(statement, &keywords, old, new)
 }
 
 /// A mask calls a function of its table's keyspace. Any text of a user can come before it, so the statement is parsed.
@@ -86,43 +70,28 @@ pub(crate) fn rename(catalog: &mut Catalog, name: &str) -> Result<(), String> {
     catalog.keyspaces.insert(keyspace.to_owned(), saved);
     for table in &mut catalog.tables {
         let name = new_table.unwrap_or(&table.name).to_owned();
-        let (old, new) = (
-            qualified(&old_keyspace, &table.name),
-            qualified(keyspace, &name),
-        );
-        is_renamed &= replace_name(&mut table.create, "CREATE TABLE", &old, &new);
+        let keeps_name = name == table.name;
+        table.grants.clear();
+        is_renamed &= table.rename(keyspace, &name);
         is_renamed &= table.functions.is_empty()
             || replace_mask_keyspaces(&mut table.create, &old_keyspace, keyspace);
-        for annotation in &mut table.annotations {
-            is_renamed &= replace_subject(annotation, "ON", &old, &new);
-        }
         for dependent in &mut table.dependents {
             // Those of the original table may still have their names.
-            let own = if name == table.name {
+            let own = if keeps_name {
                 dependent.name.clone()
             } else {
                 format!("{name}_{}", dependent.name)
             };
-            let create = &mut dependent.create;
-            is_renamed &= if replace_name(
+            let (create, old) = (&mut dependent.create, &dependent.name);
+            is_renamed &= replace_name(
                 create,
                 "CREATE MATERIALIZED VIEW",
-                &qualified(&old_keyspace, &dependent.name),
+                &qualified(&old_keyspace, old),
                 &qualified(keyspace, &own),
-            ) {
-                replace_name(create, "\n    FROM", &old, &new)
-            } else {
-                replace_name(
-                    create,
-                    "INDEX",
-                    &format!("{} ON {old}", quoted(&dependent.name)),
-                    &format!("{} ON {new}", quoted(&own)),
-                )
-            };
+            ) || replace_name(create, "INDEX", &quoted(old), &quoted(&own));
             dependent.name = own;
             dependent.grants.clear();
         }
-        (table.keyspace, table.name, table.grants) = (keyspace.to_owned(), name, Vec::new());
     }
     if is_renamed {
         Ok(())

@@ -6,7 +6,7 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_backup_format::restore::{Wanted, time_text};
 use node_nodetool::remote::size;
 use node_snapshot::{
-    Catalog, CellExpiry, Chunk, Id, Member, SavedRange, SavedTable, StepError, covers,
+    Catalog, CellExpiry, Chunk, Id, LiveTables, Member, SavedRange, SavedTable, StepError, covers,
     describe_missing_tokens, is_of_deleted_replicas,
 };
 
@@ -118,11 +118,14 @@ impl Source {
     }
 
     pub(crate) async fn backup(
+        cluster: &Cluster<'_>,
         repository: Repository,
         id: Option<&str>,
         selection: &Selection,
     ) -> Result<Self, String> {
-        let backup = repository.backup(id).await?;
+        let mut backup = repository.backup(id).await?;
+        let live = cluster.live_tables(&selection.only).await?;
+        live.follow(&mut backup.catalog);
         let time = backup.id.parse::<jiff::Timestamp>().unwrap_or_default();
         let source = Self::new(
             format!("backup {}", backup.id),
@@ -228,25 +231,39 @@ impl Source {
         format!("{count} {noun}{}", bytes.unwrap_or_default())
     }
 
-    pub(crate) fn snapshot(found: Found, selection: &Selection) -> Result<Self, String> {
+    pub(crate) async fn snapshot(
+        cluster: &Cluster<'_>,
+        found: Found,
+        selection: &Selection,
+    ) -> Result<Self, String> {
         let Found {
             tag,
             manifests,
             is_automatic,
         } = found;
         let names = &selection.only;
+        let live = cluster.live_tables(names).await?;
+        // A node that has missed a rename has kept the table under its former name.
+        let last = manifests
+            .last()
+            .map(|one| LiveTables::of_catalog(&one.catalog));
         let time = manifests.iter().map(|manifest| manifest.created_at).min();
         let mut tags = Tags::new();
         // The last schema stays: it knows all columns.
         let (mut keyspaces, mut tables) = (BTreeMap::new(), BTreeMap::<_, SavedTable>::new());
         for manifest in manifests {
-            let catalog = manifest.catalog;
+            let mut catalog = manifest.catalog;
+            last.iter().for_each(|last| last.follow(&mut catalog));
+            live.follow(&mut catalog);
             keyspaces.extend(catalog.keyspaces);
-            for mut table in catalog
-                .tables
-                .into_iter()
-                .filter(|table| names.has(&table.keyspace, Some(&table.name)))
-            {
+            for mut table in catalog.tables {
+                if !names.has(&table.keyspace, Some(&table.name)) {
+                    // The selection removes it, and first tells of it if its former name is given.
+                    if table.saved_as.is_some() {
+                        tables.insert(table.full_name(), table);
+                    }
+                    continue;
+                }
                 if let Some(range) = table.ranges.first() {
                     tags.insert((table.id, range.host), manifest.tag.clone());
                 }

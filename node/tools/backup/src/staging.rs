@@ -135,28 +135,23 @@ pub(crate) fn fit_columns(
     saved: &mut SavedTable,
     live: &SavedTable,
 ) -> Result<Vec<String>, String> {
-    let is_same_table = saved.id == live.id;
-    let is_dropped = |column: &SavedColumn| {
-        let mut cells = live.columns.iter().filter(|one| one.number.is_some());
-        let own = cells.find(|one| one.name == column.name);
-        column.number.is_some()
-            && live.dropped.contains(&column.name)
-            && own.is_none_or(|own| is_same_table && own.void_until != column.void_until)
-    };
-    let dropped = saved.columns.iter().filter(|column| is_dropped(column));
-    let dropped = Vec::from_iter(dropped.map(|column| column.name.clone()));
-    saved.columns.retain(|column| !is_dropped(column));
-    saved.dropped.extend(dropped.iter().cloned());
     ColumnMap::new(saved, live)?;
-    // The keys come first in both, and may have been renamed.
-    for (column, own) in saved.columns.iter_mut().zip(&live.columns) {
-        if column.number.is_none() {
-            column.name.clone_from(&own.name);
+    let (mut columns, mut dropped) = (Vec::new(), Vec::new());
+    for column in &saved.columns {
+        let is_void =
+            |own: &SavedColumn| saved.id == live.id && own.void_until != column.void_until;
+        match saved.column_in(column, live).filter(|own| !is_void(own)) {
+            // The staging table has the present names.
+            Some(own) => columns.push(SavedColumn {
+                name: own.name.clone(),
+                is_masked: false,
+                ..column.clone()
+            }),
+            None => dropped.push(column.name.clone()),
         }
     }
-    for column in &mut saved.columns {
-        column.is_masked = false;
-    }
+    saved.columns = columns;
+    saved.dropped.extend(dropped.iter().cloned());
     Ok(dropped)
 }
 

@@ -7,7 +7,7 @@ use node_archive::{LATEST, span_period, span_time};
 use node_backup_format::restore::{Listed, Task, Wanted, time_text};
 use node_env::ColdSort as _;
 use node_nodetool::remote::{BackupSchedule, size};
-use node_snapshot::{Description, Names, SnapshotStep, Step, TableUsage};
+use node_snapshot::{Description, LiveTables, Names, SnapshotStep, Step, TableUsage};
 
 use crate::cluster::Cluster;
 use crate::node_source::ask_for_plan;
@@ -104,6 +104,7 @@ async fn span(
         except: Vec::new(),
         allows_missing_writes: false,
         is_last: false,
+        live: LiveTables::default(),
     };
     match ask_for_plan(cluster, &listing::location_of(schedule), wanted).await {
         Ok(plan) => {

@@ -404,6 +404,7 @@ mod tests {
             table: "t".to_owned(),
             name: "t".to_owned(),
             incarnation: Some((Id(1), 0)),
+            table_id: None,
             create: None,
         };
         let mut journal = Journal::default();

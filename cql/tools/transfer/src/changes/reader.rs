@@ -5,6 +5,7 @@ use futures_util::{StreamExt, stream};
 use serde::{Deserialize, Serialize};
 
 use super::cli::{Format, Settings};
+use super::identity::{Tables, has_name};
 use super::json;
 use super::output::Output;
 use crate::error::{Error, warn};
@@ -36,23 +37,30 @@ pub(super) struct Reader<'a> {
     output: Output<'a>,
     file: Option<StateFile>,
     saved: Saved,
+    /// The ID of the table, and the name that it had last.
+    id: [u8; 16],
+    name: String,
     backoff: Backoff,
     /// The time up to which it reads, once the snapshot is done.
     end: Option<i64>,
 }
 
-async fn load<'a>(cluster: &'a Cluster, settings: &Settings) -> Result<Source<'a>, Fault> {
+async fn load<'a>(
+    cluster: &'a Cluster,
+    settings: &Settings,
+    name: &str,
+) -> Result<Source<'a>, Fault> {
     // Unlike loading, this tells a table that is gone from a node that is down.
     let select = format!(
         "SELECT * FROM {}",
-        cql_client::quote_table(&settings.keyspace, &settings.table)
+        cql_client::quote_table(&settings.keyspace, name)
     );
     cluster
         .session
         .prepare(select)
         .await
         .map_err(|error| Fault::of(cluster, &error.into()))?;
-    let table = Table::load(&cluster.session, &settings.keyspace, &settings.table).await?;
+    let table = Table::load(&cluster.session, &settings.keyspace, name).await?;
     let needed = (settings.format == Format::Debezium).then_some(("postimage", "true"));
     CdcOption::load(cluster, &table)
         .await?
@@ -69,13 +77,31 @@ impl<'a> Reader<'a> {
             .as_deref()
             .map(|path| StateFile::lock(path, "reader"))
             .transpose()?;
-        let source = load(cluster, settings).await.map_err(Fault::into_error)?;
+        let tables = Tables::load(cluster, &settings.keyspace).await?;
+        let saved = file.as_ref().map(StateFile::read::<Saved>).transpose()?;
+        let mut saved = saved.flatten();
+        if let (Some(file), Some(saved)) = (&file, &mut saved)
+            && let Some(name) = saved.position.table_id().and_then(|id| tables.name_of(id))
+        {
+            let now = cql_client::quote_table(&settings.keyspace, name);
+            if name != settings.table && now != saved.table {
+                let former = &saved.table;
+                let why =
+                    format!("{file} belongs to {former}, which is now {now}; name that table");
+                return Err(why.into());
+            }
+            saved.table = now;
+        }
+        let source = load(cluster, settings, &settings.table).await;
+        let source = source.map_err(Fault::into_error)?;
+        let id = tables.id_of(&settings.table);
+        let id = id.ok_or_else(|| Fault::Altered.into_error())?;
         let output = Output::open(cluster.environment, settings)
             .await
             .map_err(Fault::into_error)?;
         let table = source.table.quoted();
         let saved = if let Some(file) = &file
-            && let Some(saved) = file.read::<Saved>()?
+            && let Some(saved) = saved
         {
             if saved.table != table {
                 return Err(format!(
@@ -118,6 +144,8 @@ impl<'a> Reader<'a> {
             output,
             file,
             saved,
+            id,
+            name: settings.table.clone(),
             backoff,
             end: None,
         };
@@ -139,8 +167,23 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
+    /// Takes the present name of the table. One that is dropped keeps its last, under which loading it fails.
+    async fn follow_rename(&mut self) -> Result<(), Fault> {
+        let keyspace = &self.settings.keyspace;
+        let tables = Tables::load(self.cluster, keyspace).await?;
+        if let Some(name) = tables.name_of(&self.id).filter(|name| *name != self.name) {
+            let now = cql_client::quote_table(keyspace, name);
+            let former = std::mem::replace(&mut self.saved.table, now.clone());
+            warn(&format!("{former} was renamed to {now}; following it."));
+            name.clone_into(&mut self.name);
+            self.save().map_err(Fault::Permanent)?;
+        }
+        Ok(())
+    }
+
     async fn attempt(&mut self) -> Result<(), Fault> {
-        let source = load(self.cluster, self.settings).await?;
+        self.follow_rename().await?;
+        let source = load(self.cluster, self.settings, &self.name).await?;
         let delete = self.file.as_ref().map(|file| format!("delete {file}, "));
         let remedy = format!(
             "To begin again, {}empty what the changes have filled, and give --snapshot",
@@ -192,7 +235,12 @@ impl<'a> Reader<'a> {
         );
         while let Some((at, page, rows)) = reads.next().await {
             let mut done = i64::MAX;
-            if let Some(page) = page? {
+            let (page, name) = (page?, (&*source.table.keyspace, &*source.table.name));
+            // Unlike a feed, a scan would go on in another table that has taken the name.
+            if !has_name(self.cluster, name, self.id).await? {
+                return Err(Fault::permanent("the table was dropped or renamed"));
+            }
+            if let Some(page) = page {
                 reads.push(read(at, rows));
                 // The last partition may go on in the next page.
                 done = page

@@ -17,6 +17,11 @@ impl Position {
     pub(crate) fn micros(&self) -> i64 {
         self.0.get(1..9).and_then(bigint).unwrap_or(0)
     }
+
+    /// The ID of its table; the default has none.
+    pub(crate) fn table_id(&self) -> Option<&[u8]> {
+        self.0.get(17..33)
+    }
 }
 
 impl fmt::Display for Position {

@@ -33,6 +33,9 @@ pub(super) struct Followed {
     pub(super) position: Position,
     /// The target has dropped the columns that the source dropped up to this microsecond.
     pub(super) dropped_until: i64,
+    /// The source's count of the table's renames when the copy began.
+    #[serde(default)]
+    pub(super) renames: u32,
 }
 
 #[derive(Default, Serialize, Deserialize)]

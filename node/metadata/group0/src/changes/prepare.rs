@@ -110,7 +110,7 @@ impl CommandBuilder {
         };
         // Which statements of a batch truncate is known only when they are compiled.
         let truncates = room > 0
-            || matches!(kind, ChangeKind::Truncate(_))
+            || matches!(kind, ChangeKind::Truncate(..))
             || matches!(kind, ChangeKind::Schema(change, _) if change.names_table_id() || may_empty_views(change, machine.state()));
         let has_peers = machine.has_peers();
         let times = (now.local, now.for_states().filter(|_| has_peers));

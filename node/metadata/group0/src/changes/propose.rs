@@ -31,6 +31,7 @@ use super::capture::captured_table;
 use super::conversion::{ConversionStep, conversion_rows};
 use super::draft::{Draft, Proposal};
 use super::migration::{self, check_not_copying};
+use super::renames::{check_name, check_renames};
 use super::restores::Marking;
 use super::role_ids::with_role_ids;
 use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
@@ -168,8 +169,11 @@ pub(super) fn propose(
         ChangeKind::SchemaBatch(batch, author) => {
             return propose_batch(batch, context(author), state, state_id, spaces, rng);
         }
-        ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
-        ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
+        ChangeKind::Truncate(table, _) if state.tablets.get(*table).is_none() => Draft::default(),
+        ChangeKind::Truncate(table, name) => {
+            check_name(*table, name.as_deref(), state)?;
+            return truncation(*table, state, state_id, spaces);
+        }
         ChangeKind::ViewBuild(view, built) => view_build_draft(*view, built, state, state_id),
         ChangeKind::KeepIndex(index) => only(keep_index(*index, state, at)?),
         ChangeKind::Conversion(table, step) => {
@@ -566,6 +570,7 @@ fn checked_delta(
     .schema_change(change, &delta)?;
     delta.warnings = warnings;
     check_features(&delta, state)?;
+    check_renames(&delta, state)?;
     Ok(delta)
 }
 

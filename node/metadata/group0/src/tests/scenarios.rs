@@ -198,7 +198,9 @@ impl Runner for Scenario {
                 let (keyspace, name) = name.split_once('.').unwrap();
                 let state = world.nodes[node].state.as_ref().unwrap();
                 let table = state.schema.table(keyspace, name).unwrap().id;
-                world.ask(*node, ChangeKind::Truncate(table), 60).unwrap();
+                world
+                    .ask(*node, ChangeKind::Truncate(table, None), 60)
+                    .unwrap();
             }
         }
         Ok(std::mem::take(&mut world.told).join("\n"))

@@ -518,7 +518,7 @@ impl Runner for Machine {
                 self.ask(ChangeKind::MoveTablet(kind), "move a tablet")
             }
             Command::Truncate(table) => {
-                let kind = ChangeKind::Truncate(self.table(table));
+                let kind = ChangeKind::Truncate(self.table(table), None);
                 self.ask(kind, "TRUNCATE")
             }
             schema => self.ask(

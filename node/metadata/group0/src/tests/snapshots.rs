@@ -208,7 +208,9 @@ fn a_truncation_that_is_older_than_the_installation_of_a_snapshot_empties_the_ta
         let before = state(&world);
         // The leader takes the node for up a little longer, and so commits the truncation.
         world.crash(LAGGARD, u64::MAX / 2);
-        world.ask(LEADER, ChangeKind::Truncate(table), 60).unwrap();
+        world
+            .ask(LEADER, ChangeKind::Truncate(table, None), 60)
+            .unwrap();
         world.run(50 * TICK);
         if is_in_snapshot {
             compact_logs(&mut world);

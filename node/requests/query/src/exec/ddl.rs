@@ -127,10 +127,12 @@ impl DdlExecutor {
                     .await
                     .map_err(failed)?
             }
-            Group0Statement::Truncate(table, timeout) => log
-                .follow(self.group0.truncate(table.id, timeout, description))
-                .await
-                .map_err(|error| failure::truncate(&error, text))?,
+            Group0Statement::Truncate(table, timeout) => {
+                let name = Some(Arc::clone(&table.name));
+                log.follow(self.group0.truncate(table.id, name, timeout, description))
+                    .await
+                    .map_err(|error| failure::truncate(&error, text))?
+            }
             Group0Statement::Access(mut change) => {
                 if change.needs_hash() {
                     let _guard = offload_lock.lock().await;

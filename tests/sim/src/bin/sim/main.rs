@@ -31,6 +31,7 @@ mod purge;
 mod recovery;
 mod register;
 mod remedies;
+mod renames;
 mod repair;
 mod restorable;
 mod roles;
@@ -67,9 +68,9 @@ use world::Counts;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const WORKLOADS: [&str; 16] = [
+const WORKLOADS: [&str; 17] = [
     "join", "ddl", "register", "list", "batch", "hints", "truncate", "roles", "voters", "cas",
-    "cas-list", "counter", "index", "view", "repair", "health",
+    "cas-list", "counter", "index", "view", "repair", "health", "renames",
 ];
 
 /// Workloads while nodes come and go, and tablets move. [`CHURN`] stands for all of them.
@@ -280,6 +281,7 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
         "batch" => run_scenario::<batch::Batches>(config),
         "hints" => run_scenario::<hints::Hints>(config),
         "truncate" => run_scenario::<truncate::Truncations>(config),
+        "renames" => run_scenario::<renames::Renames>(config),
         "roles" => run_scenario::<roles::Permissions>(config),
         "voters" => run_scenario::<voters::Voters>(config),
         "cas" => run_scenario::<cas::CasRegisters>(config),

@@ -53,7 +53,9 @@ fn has_all(counts: &Counts, events: &[&str]) -> bool {
 
 #[rstest]
 fn no_invariant_is_violated(
-    #[values("ddl", "register", "list", "batch", "hints", "truncate", "roles")]
+    #[values(
+        "ddl", "register", "list", "batch", "hints", "truncate", "roles", "renames"
+    )]
     workload: &'static str,
 ) {
     assert_covers(first_seeds(workload, 34), |counts, runs| {

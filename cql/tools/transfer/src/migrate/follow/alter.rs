@@ -22,6 +22,8 @@ pub(super) struct Definition {
     pub(super) cdc: CdcOption,
     /// The table, its indexes and its views.
     pub(super) objects: Described,
+    /// How often Messina has renamed it or its columns.
+    pub(super) renames: u32,
     /// Columns with the last microsecond in which they may have been dropped.
     dropped: Vec<(String, i64)>,
 }
@@ -43,8 +45,13 @@ impl Definition {
         let table = Table::load(&from.session, keyspace, name)
             .await
             .map_err(|e| from.blame(&e))?;
+        let extensions = from.extensions(&table).await?.unwrap_or_default();
+        let renames = extensions.get("messina_renames");
         Ok(Self {
             fingerprint,
+            renames: renames
+                .and_then(|bytes| bytes.first_chunk())
+                .map_or(0, |bytes| u32::from_be_bytes(*bytes)),
             id: schema::id(from, &table).await?,
             cdc: CdcOption::load(from, &table).await?,
             objects: from.query(&format!("DESCRIBE TABLE {quoted}"), ()).await?,

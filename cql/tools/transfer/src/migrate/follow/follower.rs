@@ -132,6 +132,13 @@ impl<'a, 'k> Follower<'a, 'k> {
             Some(saved) if saved.ids[0] != definition.id => Err(Fault::permanent(format!(
                 "the source has another table of this name now. {REMEDY}"
             ))),
+            // The copied values would stay under the former names, and the feed would fill the new ones.
+            Some(Saved {
+                followed: Some(followed),
+                ..
+            }) if followed.renames != definition.renames => Err(Fault::permanent(format!(
+                "the source has renamed it or one of its columns. {REMEDY}"
+            ))),
             saved => Ok(saved.and_then(|saved| saved.followed)),
         }
     }
@@ -288,6 +295,7 @@ impl<'a, 'k> Follower<'a, 'k> {
             followed: Some(Followed {
                 position: position.clone(),
                 dropped_until: definition.dropped_until(),
+                renames: definition.renames,
             }),
         };
         state.set(&self.quoted, saved)?;

@@ -43,6 +43,24 @@ public class Dialogue {
     check(!row.getBoolean("[applied]") && row.getInt("v") == current, row.getFormattedContents());
   }
 
+  static void renames(CqlSession session) {
+    session.execute("CREATE TABLE dialogue_java.former (id int PRIMARY KEY, a text, b int)");
+    session.execute("CREATE INDEX former_a ON dialogue_java.former (a)");
+    session.execute("CREATE MATERIALIZED VIEW dialogue_java.by_b AS SELECT * FROM dialogue_java.former"
+        + " WHERE id IS NOT NULL AND b IS NOT NULL PRIMARY KEY (b, id)");
+    session.execute(SimpleStatement.newInstance("INSERT INTO dialogue_java.former (id, a, b) VALUES (1, 'one', 2)")
+        .setConsistencyLevel(ConsistencyLevel.ALL));
+    PreparedStatement select = session.prepare("SELECT a FROM dialogue_java.former WHERE id = 1");
+    check("one".equals(session.execute(select.bind()).one().getString("a")), "before the swap");
+    session.execute("ALTER TABLE dialogue_java.former RENAME a TO swap AND b TO a AND swap TO b");
+    check(session.execute(select.bind()).one().getInt("a") == 2, "after the swap");
+    session.execute("ALTER TABLE dialogue_java.former RENAME TO latter");
+    var keyspace = session.getMetadata().getKeyspace("dialogue_java").get();
+    check(keyspace.getTable("former").isEmpty(), "the old name is gone");
+    check(keyspace.getTable("latter").get().getIndex("former_a").get().getTarget().equals("b"), "the index follows");
+    check(keyspace.getView("by_b").get().getBaseTable().asInternal().equals("latter"), "the view follows");
+  }
+
   static void counters(CqlSession session) {
     session.execute("CREATE TABLE dialogue_java.counted (id int PRIMARY KEY, hits counter)");
     PreparedStatement add = session.prepare("UPDATE dialogue_java.counted SET hits = hits + ? WHERE id = ?");
@@ -160,6 +178,7 @@ public class Dialogue {
       counters(session);
       if ("1".equals(System.getenv("DIALOGUE_TRANSACTIONS"))) transactions(session);
       if ("1".equals(System.getenv("DIALOGUE_CDC"))) new Changes(session).run();
+      if ("1".equals(System.getenv("DIALOGUE_RENAMES"))) renames(session);
       routedReads(session);
       System.out.println("java: connect, create, insert, select ok");
     }

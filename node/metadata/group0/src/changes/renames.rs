@@ -1,0 +1,57 @@
+//! What the cluster must allow before a table or a column is renamed.
+
+use cql_schema::{Delta, Diff, SchemaError, Table};
+use cql_types::TableId;
+use node_cluster::{ClusterFeature, ClusterState};
+
+use crate::error::Group0Error;
+use crate::features::require;
+
+/// Rejects the renames that an older node would not follow, and those that would mislead a running restore.
+pub(super) fn check_renames(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error> {
+    for diff in &delta.tables {
+        // Views and logs change with their base table. The columns of a log have no lasting numbers.
+        if let Diff::Updated { before, after } = diff
+            && before.view.is_none()
+            && !before.is_cdc_log()
+            && needs_feature(before, after)
+        {
+            require(ClusterFeature::Renames, state)?;
+            if state.restore_of(before).is_some() {
+                let why = format!(
+                    "Cannot rename {}.{} or its columns while it is being restored",
+                    before.keyspace, before.name
+                );
+                let help = "finish the restore first; see `messina nodetool health`";
+                return Err(SchemaError::invalid(why).help(help).into());
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Every release renames the columns of the primary key that no index has.
+fn needs_feature(before: &Table, after: &Table) -> bool {
+    let mut indexed = after.indexes().iter().flat_map(|index| index.columns());
+    let is_renamed = |id| {
+        let both = before.column_by_id(id).zip(after.column_by_id(id));
+        both.is_some_and(|(old, new)| old.name != new.name)
+    };
+    before.renames != after.renames || indexed.any(is_renamed)
+}
+
+/// Rejects a statement that was planned before its table was renamed, because its name may mean another table by now.
+pub(super) fn check_name(
+    table: TableId,
+    name: Option<&str>,
+    state: &ClusterState,
+) -> Result<(), SchemaError> {
+    match state.schema.table_by_id(table).zip(name) {
+        Some((now, name)) if *now.name != *name => Err(SchemaError::invalid(format!(
+            "Table '{}.{name}' has just been renamed to {}, so nothing was done",
+            now.keyspace, now.name
+        ))
+        .help("check the name, and run the statement again")),
+        Some(_) | None => Ok(()),
+    }
+}
