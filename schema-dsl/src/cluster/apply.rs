@@ -52,6 +52,8 @@ pub(super) struct Run<'a> {
     conflicts: u32,
     /// The builds that this run has begun.
     builds: Vec<Task>,
+    /// The steps and tasks of the last batch, if it got no answer.
+    unanswered: Option<(Vec<Step>, Vec<Task>)>,
 }
 
 /// How an attempt at a plan has ended.
@@ -80,6 +82,7 @@ impl<'a> Run<'a> {
             executed: Vec::new(),
             conflicts: 0,
             builds: Vec::new(),
+            unanswered: None,
         }
     }
 
@@ -118,6 +121,7 @@ impl<'a> Run<'a> {
                 tokio::time::sleep(PAUSE).await;
             }
             (plan, version) = self.connection.plan(self.wanted, &self.server).await?;
+            self.learn_outcome(&plan, console).await?;
             if let Some((_, cause)) =
                 failure.filter(|(step, _)| plan.has(step) && self.is_exhausted(step))
             {
@@ -205,6 +209,21 @@ impl<'a> Run<'a> {
         self.connection.await_agreement().await
     }
 
+    /// A batch takes effect whole, so one that got no answer has committed if the next plan lacks any of its steps.
+    async fn learn_outcome(&mut self, plan: &Plan, console: &mut Console<'_>) -> Result<(), Error> {
+        let Some((mut steps, tasks)) = self.unanswered.take() else {
+            return Ok(());
+        };
+        // Conversions and moves stay in the plan until they end.
+        steps.retain(|step| !plan.has(step));
+        if steps.is_empty() {
+            return Ok(());
+        }
+        self.builds.extend(tasks.into_iter().filter(Task::is_build));
+        let warning = "a schema change got no answer, but has taken effect".to_owned();
+        self.succeed(&steps, &[warning], console).await
+    }
+
     /// Takes the steps until one fails, or is no longer needed.
     async fn execute(&mut self, plan: &Plan, console: &mut Console<'_>) -> Result<Attempt, Error> {
         for step in &plan.steps {
@@ -256,6 +275,9 @@ impl<'a> Run<'a> {
         };
         if !is_refusal {
             self.count_attempt(steps);
+            self.unanswered = Some((steps.to_vec(), part.tasks.clone()));
+            let cause =
+                format!("{cause}\n`plan` shows whether this schema change has taken effect");
             return Ok(Attempt::Failed(first.clone(), cause));
         }
         if cause.contains("errors#schema-changed") && self.conflicts < CONFLICTS_MAX {

@@ -56,6 +56,14 @@ fn db_error(error: &ExecutionError) -> Option<&DbError> {
     }
 }
 
+fn if_allowed<R>(rows: Result<Vec<R>, Error>) -> Result<Vec<R>, Error> {
+    if matches!(rows, Err(Error::Unauthorized { .. })) {
+        Ok(Vec::new())
+    } else {
+        rows
+    }
+}
+
 fn unread(query: &str, cause: String) -> Error {
     Error::Read {
         query: query.to_owned(),
@@ -104,8 +112,8 @@ impl Connection {
         } else if !has("system", "messina_view_builds").await? {
             Product::Scylla
         } else {
-            // The empty batch changes nothing. If it fails for a passing cause, the node has at least understood it.
-            match self.execute("BEGIN SCHEMA BATCH APPLY BATCH").await {
+            // This needs no majority of the nodes. If it fails for a passing cause, the node has at least understood it.
+            match self.execute("EXPLAIN BEGIN SCHEMA BATCH APPLY BATCH").await {
                 Err(failure) if failure.is_refusal => Product::OlderMessina,
                 Ok(_) | Err(_) => Product::Messina,
             }
@@ -228,22 +236,24 @@ impl Connection {
             return Err(Error::Unreadable(render(&sources, &diagnostics)));
         }
         if server.product == Product::Messina {
-            live.converting = self.converting().await?;
+            self.add_tasks(&mut live).await?;
         }
         Ok((plan::plan(&live, wanted, server), version))
     }
 
-    /// The tables whose conversions have not ended, as far as the role may know.
-    async fn converting(&self) -> Result<Vec<(String, String)>, Error> {
+    /// Adds the conversions and moves that have not ended, as far as the role may know them.
+    async fn add_tasks(&self, live: &mut Live) -> Result<(), Error> {
         let query = "SELECT keyspace_name, table_name, state FROM system.table_conversions";
-        let rows = match self.rows::<(String, String, String)>(query).await {
-            Err(Error::Unauthorized { .. }) => Vec::new(),
-            rows => rows?,
-        };
-        let open = rows
+        let conversions = if_allowed(self.rows::<(String, String, String)>(query).await)?;
+        let open = conversions
             .into_iter()
             .filter(|(.., state)| state != "done" && state != "failed");
-        Ok(open.map(|(keyspace, table, _)| (keyspace, table)).collect())
+        live.converting = open.map(|(keyspace, table, _)| (keyspace, table)).collect();
+        let query = "SELECT new_keyspace_rf_change_ks_name, done FROM system.topology_requests";
+        let requests = if_allowed(self.rows::<(Option<String>, Option<bool>)>(query).await)?;
+        let open = requests.into_iter().filter(|(_, done)| *done != Some(true));
+        live.moving = open.filter_map(|(keyspace, _)| keyspace).collect();
+        Ok(())
     }
 
     /// Gives the server's warnings.

@@ -168,6 +168,22 @@ impl Drafts {
             .iter()
             .filter_map(|table| cancellation(live, table));
         writer.all.drafts.extend(cancellations);
+        for now in wanted
+            .keyspaces
+            .iter()
+            .filter(|now| live.moving.contains(&now.name))
+        {
+            let is_own = |draft: &Draft| matches!(&draft.task, Some(Task::Move { keyspace, .. }) if *keyspace == now.name);
+            if let Some(before) = live.schema.keyspace(&now.name)
+                && !writer.all.drafts.iter().any(is_own)
+            {
+                writer.all.drafts.push(move_back(before, now.span));
+            }
+        }
+        if server.product != Product::Messina {
+            // Such a cluster renames no column that an index has, so the index must go first.
+            writer.all.drafts.sort_by_key(Draft::renames);
+        }
         // What takes long begins as early as it can.
         writer
             .all
@@ -211,6 +227,23 @@ fn cancellation(live: &Live, table: &Table) -> Option<Draft> {
             draft
         },
     )
+}
+
+/// The schema shows the replication of the files, but the cluster is on its way to another.
+fn move_back(before: &Keyspace, place: Span) -> Draft {
+    let name = names::cql(&before.name);
+    let statement = format!(
+        "ALTER KEYSPACE {name} WITH replication = {}",
+        cql::map(&before.replication)
+    );
+    let mut draft = Draft::new(Stage::Add, statement, place);
+    draft.step.risk = Risk::Breaks(format!(
+        "the running change of replication of {name} is taken back, since the files lack it"
+    ));
+    draft.begins(Task::Move {
+        keyspace: before.name.clone(),
+        replication: before.replication.clone(),
+    })
 }
 
 struct Writer<'a> {

@@ -52,6 +52,8 @@ pub struct Live {
     pub script: String,
     /// The keyspaces and names of the tables that are being converted, which DESCRIBE does not show.
     pub converting: Vec<(String, String)>,
+    /// The keyspaces whose replication is changing, which it does not show either.
+    pub moving: Vec<String>,
 }
 
 impl Live {
@@ -63,6 +65,7 @@ impl Live {
                 schema,
                 script,
                 converting: Vec::new(),
+                moving: Vec::new(),
             },
             diagnostics,
         )

@@ -377,6 +377,40 @@ fn other_servers_neither_rename_nor_convert(#[case] product: Product, #[case] re
     assert!(plan.obstacles.iter().all(|one| one.remedy.contains(remedy)));
 }
 
+#[rstest]
+fn other_servers_rebuild_the_index_of_a_renamed_key_column(
+    #[values(Product::Cassandra, Product::OlderMessina)] product: Product,
+) {
+    let table = |key: &str| {
+        format!("table k.t {{; partition p int; clustering {key} int; index i on {key}; }}")
+    };
+    let mut cluster = cluster(&table("c"));
+    cluster.server.product = product;
+    let expected = [
+        "DROP INDEX IF EXISTS k.i",
+        "ALTER TABLE k.t RENAME c TO d",
+        "CREATE INDEX IF NOT EXISTS i ON k.t (d)",
+    ];
+    assert_eq!(heads(&cluster.plan(&files(&table("d")))), expected);
+}
+
+#[test]
+fn a_running_change_of_replication_that_the_files_lack_is_taken_back() {
+    let cluster = cluster(PLAIN);
+    let live = Live {
+        moving: vec!["k".to_owned()],
+        ..cluster.live()
+    };
+    let plan = plan::plan(
+        &live,
+        &plan::wanted(&model(&files(PLAIN))).0,
+        &cluster.server,
+    );
+    let statement = "ALTER KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'east': '1', 'west': '1'}";
+    assert_eq!(heads(&plan), [statement]);
+    assert!(plan.is_possible() && matches!(plan.parts[0].tasks[..], [Task::Move { .. }]));
+}
+
 const PLAIN: &str =
     "table k.old {; partition id int; column email text?; index by_email on email; }";
 const STRONG: &str = "table k.old {; options { transactional_mode = full }; partition id int; column email text?; index by_email on email; }";
