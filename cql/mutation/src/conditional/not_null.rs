@@ -71,12 +71,16 @@ pub(super) fn check_rows(
     let statics = statics.as_deref().map_or(NOTHING, RowBuf::as_ref);
     let mut adds_data = statics.is_live(read.now);
     for (key, _) in &update.rows {
+        let is_tested = read.slices.contains(key);
+        if adds_data && !is_tested {
+            continue;
+        }
         let written = flat_row(update, key);
         if !written.as_ref().is_live(read.now) {
             continue;
         }
         adds_data = true;
-        if read.slices.contains(key) {
+        if is_tested {
             check(table.regulars(), written.as_ref(), found.row(key))?;
         }
     }

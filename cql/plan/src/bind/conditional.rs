@@ -179,9 +179,8 @@ impl ConditionalBinder {
         for key in partition_keys(plan.partition.iter(), &plan.table, values, ctx)? {
             self.of_partition(&plan.table, key)?
                 .add_to_partition(plan, values, ctx)?;
-            let bytes = |binder: &Self| binder.bytes + binder.deferred.borrow().bytes;
             if !self.others.is_empty()
-                && bytes(self) + self.others.iter().map(bytes).sum::<usize>()
+                && self.bound_bytes() + self.others.iter().map(Self::bound_bytes).sum::<usize>()
                     > TransactionPlan::BYTES_MAX
             {
                 return Err(TransactionPlan::too_many_bytes());
@@ -242,6 +241,11 @@ impl ConditionalBinder {
         }
     }
 
+    /// The size of the changes of its own partition.
+    pub(super) fn bound_bytes(&self) -> usize {
+        self.bytes + self.deferred.borrow().bytes
+    }
+
     /// Adds changes that need no read.
     pub(super) fn add_update(&mut self, update: PartitionUpdate) {
         self.update.add(update);
@@ -261,7 +265,7 @@ impl ConditionalBinder {
         let update = plan.update(values, ctx, &unread)?;
         self.tests_not_null |= plan.tests_not_null;
         self.bytes += update.encoded_len();
-        if self.bytes + self.deferred.borrow().bytes > UPDATE_BYTES_MAX {
+        if self.bound_bytes() > UPDATE_BYTES_MAX {
             return Err(PlanError::invalid(format!(
                 "a conditional batch must not exceed {UPDATE_BYTES_MAX} bytes"
             ))

@@ -21,6 +21,7 @@ use cql_types::{PartitionKey, Seconds, TableId};
 use crate::bind::cells::{Disclosure, PriorCells};
 use crate::bind::conditional::ConditionalBinder;
 use crate::bind::keys::partition_keys;
+use crate::bind::write::{REPEATED_BYTES_MAX, too_many_repeated_bytes};
 use crate::error::{PlanError, PlanErrorKind};
 use crate::expr::{BindContext, BindValues, OwnedValues};
 use crate::plan::{Action, Operation, WritePlan};
@@ -188,7 +189,11 @@ impl ReadBeforeWrite {
 /// The read-before-writes of a request to strongly consistent tables. Each partition gets one update, whose lists its Raft
 /// leader reads.
 #[derive(Debug, Default)]
-pub struct ListUpdates(BTreeMap<(TableId, PartitionKey), (Seconds, ConditionalBinder)>);
+pub struct ListUpdates {
+    partitions: BTreeMap<(TableId, PartitionKey), (Seconds, ConditionalBinder)>,
+    /// The bytes that are bound again for each further key of a statement.
+    repeated_bytes: usize,
+}
 
 impl ListUpdates {
     /// Adds a statement.
@@ -205,7 +210,7 @@ impl ListUpdates {
             ..
         }: &ReadBeforeWrite,
     ) -> Result<(), PlanError> {
-        for key in keys {
+        for (index, key) in keys.iter().enumerate() {
             let new = || {
                 (
                     ctx.now,
@@ -213,10 +218,17 @@ impl ListUpdates {
                 )
             };
             let (_, binder) = self
-                .0
+                .partitions
                 .entry((plan.table.id, key.clone()))
                 .or_insert_with(new);
+            let before = binder.bound_bytes();
             binder.add_changes(plan, &**values, ctx)?;
+            if index > 0 {
+                self.repeated_bytes += binder.bound_bytes().saturating_sub(before);
+                if self.repeated_bytes > REPEATED_BYTES_MAX {
+                    return Err(too_many_repeated_bytes());
+                }
+            }
         }
         Ok(())
     }
@@ -224,12 +236,14 @@ impl ListUpdates {
     /// The updates. They take over those of `mutations` that write to their partitions.
     pub fn finish(mut self, mutations: &mut Vec<Mutation>) -> Vec<ConditionalUpdate> {
         mutations.retain_mut(|mutation| {
-            let partition = self.0.get_mut(&(mutation.table, mutation.key.clone()));
+            let partition = self
+                .partitions
+                .get_mut(&(mutation.table, mutation.key.clone()));
             partition
                 .map(|(_, binder)| binder.add_update(std::mem::take(&mut mutation.update)))
                 .is_none()
         });
-        self.0
+        self.partitions
             .into_values()
             .map(|(now, binder)| binder.finish(now).update)
             .collect()

@@ -27,12 +27,12 @@ use crate::plan::{BatchPlan, Target, WritePlan};
 const EXPIRY_BYTES: usize = 8;
 
 /// The most bytes that a statement may write by naming many keys: the values are there once for each of them.
-const REPEATED_BYTES_MAX: usize = 32 << 20;
+pub(super) const REPEATED_BYTES_MAX: usize = 32 << 20;
 
 /// The largest TTL: twenty years.
 const TTL_MAX: i64 = 630_720_000;
 
-fn too_many_repeated_bytes() -> PlanError {
+pub(super) fn too_many_repeated_bytes() -> PlanError {
     PlanError::invalid(format!(
         "the keys and values of this statement exceed {REPEATED_BYTES_MAX} bytes; use fewer keys per statement"
     ))

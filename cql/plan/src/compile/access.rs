@@ -46,6 +46,11 @@ pub(crate) fn use_indexes(
 fn folded_columns(restrictions: &Restrictions, table: &Table) -> Vec<(ColumnId, Analysis)> {
     let mut folded = Vec::new();
     for index in restrictions.indexes(table).filter(|one| one.ignores_case()) {
+        // The older of two indexes decides, because the newer one may not be built yet.
+        let is_older = |old: &Index| old.unique == index.unique && old.number < index.number;
+        if restrictions.indexes(table).any(is_older) {
+            continue;
+        }
         let columns = || index.columns().filter_map(|id| table.column_by_id(id));
         if columns().all(|column| restrictions.is_fixed(column)) {
             let texts = columns().filter(|column| column.can_ignore_case());
@@ -225,7 +230,8 @@ fn composite_index<'t>(restrictions: &'t Restrictions, table: &'t Table) -> Opti
     }
     restrictions
         .indexes(table)
-        .find(|index| index.serves_together(|id| is_fixed(restrictions, table, index, id)))
+        .filter(|index| index.serves_together(|id| is_fixed(restrictions, table, index, id)))
+        .min_by_key(|index| index.number)
 }
 
 /// Whether a read has one value for a column of a unique index.
@@ -247,7 +253,8 @@ pub(super) fn unique_index<'t>(
             [ColumnId::Cell(_) | ColumnId::Clustering(_)]
         ) && is_fixed(restrictions, table, index, index.column)
     };
-    composite_index(restrictions, table).or_else(|| restrictions.indexes(table).find(is_single))
+    let singles = restrictions.indexes(table).filter(is_single);
+    composite_index(restrictions, table).or_else(|| singles.min_by_key(|index| index.number))
 }
 
 /// Whether indexes find the rows without reading many others: one serves the only condition, or those that can be intersected

@@ -849,7 +849,9 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
         ),
         (
             ClusterFeature::ExtendedTransactions,
-            tables().any(|table| table.indexes().iter().any(cql_schema::Index::ignores_case)),
+            tables()
+                .flat_map(|table| table.indexes())
+                .any(|index| index.is_unique() && index.options.contains_key("case_sensitive")),
         ),
         (ClusterFeature::UserFunctions, !delta.functions.is_empty()),
         (ClusterFeature::TabletMigration, delta.uses_tablet_options()),
