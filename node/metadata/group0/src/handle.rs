@@ -30,6 +30,9 @@ use crate::rows::history;
 /// Changes that may wait. Beyond this, callers wait within their own deadline.
 const QUEUE_MAX: usize = 256;
 
+/// How long a schema batch waits for the moves that it begins. Its client must learn of the commit before it gives up.
+const SHORT_MOVE: Duration = Duration::from_secs(5);
+
 /// A request to the control task.
 #[derive(Debug)]
 pub(crate) struct Request {
@@ -178,8 +181,8 @@ impl Group0Handle {
     ) -> Result<ChangeOutcome, Group0Error> {
         let down = BTreeSet::from_iter(author.downtimes.keys().copied());
         let kind = ChangeKind::SchemaBatch(Arc::new(batch), author);
-        let deadline = Deadline::after(self.change_timeout());
         let mut outcome = self.request_whole(kind, description).await?;
+        let deadline = Deadline::after(SHORT_MOVE.min(self.change_timeout()));
         let mut later = Vec::new();
         for request in &outcome.moves {
             let moved =

@@ -175,20 +175,28 @@ impl Last<'_> {
 
     /// Why it cannot be undone by its snapshot, if it is no DROP or TRUNCATE of tables alone.
     fn obstacle(&self) -> Option<String> {
+        let has = |kind| self.losses.iter().any(|loss| loss.kind == kind);
+        if self.losses.len() > 1 && !self.tables.is_empty() && !has(LossKind::Keyspace) {
+            let tables = self.losses.iter().filter(|loss| loss.incarnation.is_some());
+            let commands =
+                String::from_iter(tables.map(|loss| {
+                    format!("\n  messina restore --undo {}.{}", loss.keyspace, loss.name)
+                }));
+            return Some(format!(
+                "These statements took effect together, or their order is not known. Name one table at a time:{commands}"
+            ));
+        }
         if let Some(create) = self.losses.iter().find_map(|loss| loss.create.as_ref()) {
             return Some(format!(
                 "Views and indexes have no snapshot. Create it again:\n{create}"
             ));
         }
-        let has = |kind| self.losses.iter().any(|loss| loss.kind == kind);
         let why = if has(LossKind::Column) {
             "A dropped column has no snapshot. Restore a backup under another name with --as, and copy its values."
         } else if has(LossKind::Type) {
             "A type has no snapshot. Create it again."
         } else if has(LossKind::Function) || has(LossKind::Aggregate) {
             "A function or aggregate has no snapshot. Create it again."
-        } else if self.losses.len() > 1 && !has(LossKind::Keyspace) {
-            "The order of these statements is not known. Name one table."
         } else {
             return None;
         };
