@@ -203,7 +203,19 @@ impl ReadPlan {
                 .kind(PlanErrorKind::Protocol)
                 .with_code(DiagnosticCode::Paging)
         };
-        let position = Position::decode(state).map_err(|error| damaged(error.to_string()))?;
+        let named = state.split_last_chunk::<16>();
+        let named = named.and_then(|(body, table)| Some((Position::decode(body).ok()?, table)));
+        let position = match named {
+            Some((position, table)) if table == self.table.id.0.as_bytes() => position,
+            Some(_) => {
+                return Err(damaged(
+                    "it belongs to another statement, or to a table that was renamed or dropped since"
+                        .to_owned(),
+                ));
+            }
+            // Until an upgrade is finalized, a state does not name its table.
+            None => Position::decode(state).map_err(|error| damaged(error.to_string()))?,
+        };
         let keys = self.table.partition_key().len();
         if let Err(error) = position.key.components(keys) {
             return Err(damaged(format!("it belongs to another statement: {error}")));

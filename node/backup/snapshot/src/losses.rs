@@ -219,7 +219,10 @@ fn add_dropped(
             let mut known = table.dropped.iter();
             if !known.any(|old| old.number == column.number && old.dropped_at == column.dropped_at)
             {
-                losses.push(part(LossKind::Column, &column.name, None));
+                // A renamed column may have taken its name in the same change.
+                let old = table.column_by_number(column.number);
+                let name = old.map_or(&column.name, |old| &old.name);
+                losses.push(part(LossKind::Column, name, None));
             }
         }
     }

@@ -141,6 +141,17 @@ impl LiveTables {
             if loss.incarnation.is_some() {
                 loss.name.clone_from(&live.name);
             }
+            if let Some(create) = &mut loss.create {
+                let [old, new] = [&loss.table, &live.name]
+                    .map(|name| format!("{}.{}", quoted(&loss.keyspace), quoted(name)));
+                let is_view = create.starts_with("CREATE MATERIALIZED VIEW");
+                replace_name(
+                    create,
+                    if is_view { "\n    FROM" } else { " ON" },
+                    &old,
+                    &new,
+                );
+            }
             loss.table.clone_from(&live.name);
         }
     }

@@ -13,7 +13,7 @@ use cql_schema::{Change, Schema, Table};
 use cql_syntax::{LiteralToken, without_passwords};
 use cql_types::{CqlType, TableId, Uuid};
 use node_auth::{AccessChange, AccessList, AccessStatement};
-use node_cluster::ClusterState;
+use node_cluster::{ClusterFeature, ClusterState};
 
 use crate::failure;
 use crate::statement_id::Fingerprint;
@@ -32,6 +32,10 @@ pub(crate) struct Statement {
     pub(crate) bytes: usize,
     /// Whether its result may have had other columns when a client prepared it before.
     pub(crate) has_changed: bool,
+    /// Whether a rename may be the cause of that.
+    pub(crate) reads_renamed: bool,
+    /// Whether its paging states name their table, which all nodes must understand.
+    pub(crate) pages_name_table: bool,
     /// Of the keyspace and text that it was prepared with, if it was.
     pub(crate) fingerprint: Option<Fingerprint>,
     /// For statistics, if it reads or writes a table.
@@ -227,8 +231,7 @@ impl Statement {
             ))
             .with_code(DiagnosticCode::Limit.as_str()));
         }
-        let schema = &state.schema;
-        Ok(Self::new(text, keyspace, digest, prepared, access, schema))
+        Ok(Self::new(text, keyspace, digest, prepared, access, state))
     }
 
     /// Plans a valid read or write with markers in place of its `literals`; `None` if it cannot
@@ -244,7 +247,7 @@ impl Statement {
         let (prepared, types) =
             cql_plan::prepare_parameterized(parsed, literals, &state.schema, keyspace)?;
         let normalized = cql_syntax::normalized(text.trim_end());
-        let statement = Self::new(&normalized, keyspace, digest, prepared, None, &state.schema);
+        let statement = Self::new(&normalized, keyspace, digest, prepared, None, state);
         Some((statement, types))
     }
 
@@ -254,8 +257,9 @@ impl Statement {
         digest: u64,
         prepared: Prepared,
         access: Option<AccessStatement>,
-        schema: &Schema,
+        state: &ClusterState,
     ) -> Self {
+        let schema = &state.schema;
         let code = UserCode::of(&prepared, schema);
         let Prepared {
             variables: markers,
@@ -284,11 +288,8 @@ impl Statement {
                     && (columns.len() == read.table().columns().len()
                         || columns.iter().any(|column| column.ty.any(&is_user_type)))
         };
-        let has_changed = match &kind {
-            PreparedKind::Read(plan) => may_differ(plan),
-            PreparedKind::Transaction(plan) => plan.reads().any(may_differ),
-            _ => false,
-        };
+        let has_changed = any_read(&kind, may_differ);
+        let reads_renamed = any_read(&kind, |read| read.table().renames > 0);
         let items = columns.len() + markers.len();
         let columns = result_metadata(columns);
         let metadata_bytes = variables.encoded_bytes() + columns.encoded_bytes();
@@ -321,6 +322,8 @@ impl Statement {
             markers,
             bytes,
             has_changed,
+            reads_renamed,
+            pages_name_table: state.feature_enabled(ClusterFeature::Renames),
             fingerprint: None,
             digest,
             variables,
@@ -414,6 +417,14 @@ impl Statement {
                 .as_ref()
                 .is_none_or(|functions| functions.are_current(&state.schema))
                 && self.native_calls.are_current(&state.schema)
+    }
+}
+
+fn any_read(kind: &PreparedKind, test: impl Fn(&ReadPlan) -> bool) -> bool {
+    match kind {
+        PreparedKind::Read(plan) => test(plan),
+        PreparedKind::Transaction(plan) => plan.reads().any(test),
+        _ => false,
     }
 }
 

@@ -58,9 +58,16 @@ impl<'r> Execution<'r> {
     pub(super) fn described(&self, columns: &ColumnsMetadata) -> Described {
         match self.parameters.metadata_id {
             Some(id) if id != columns.id() => Described::AsChanged,
+            // Without metadata IDs, the Java driver keeps the columns of its first PREPARE.
+            None if self.statement.reads_renamed => Described::Yes,
             _ if self.parameters.skip_metadata => Described::No,
             _ => Described::Yes,
         }
+    }
+
+    #[inline]
+    pub(super) const fn pages_name_table(&self) -> bool {
+        self.statement.pages_name_table
     }
 
     /// An execution with the node's clock and RNG.

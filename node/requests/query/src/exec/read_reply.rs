@@ -72,6 +72,7 @@ pub(crate) struct RowsReply {
     unpaged_bytes: u64,
     /// Above this many tombstones the client is warned.
     pub(super) tombstone_warn: u64,
+    pages_name_table: bool,
 }
 
 /// A summary of a response, known before its rows are written.
@@ -151,6 +152,7 @@ impl RowsReply {
             groups,
             unpaged_bytes: limits.unpaged_bytes,
             tombstone_warn: limits.tombstone_warn,
+            pages_name_table: execution.pages_name_table(),
         })
     }
 
@@ -499,7 +501,14 @@ impl RowsReply {
                 plan.table().name
             ));
         }
-        let paging_state = response.more.map(Position::encode);
+        let paging_state = response.more.map(|more| {
+            let mut state = more.encode();
+            if self.pages_name_table {
+                // Another table may have this name when the client asks for the next page.
+                state.extend_from_slice(plan.table().id.0.as_bytes());
+            }
+            state
+        });
         let metadata = RowsMetadata {
             columns: &self.select.columns,
             described: self.described,

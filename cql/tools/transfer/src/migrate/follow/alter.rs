@@ -33,6 +33,13 @@ async fn fingerprint(from: &Cluster, quoted: &str) -> Result<Described, Error> {
         .await
 }
 
+async fn renames(from: &Cluster, table: &Table) -> Result<u32, Error> {
+    let extensions = from.extensions(table).await?.unwrap_or_default();
+    let bytes = extensions.get("messina_renames");
+    let bytes = bytes.and_then(|bytes| bytes.first_chunk());
+    Ok(bytes.map_or(0, |bytes| u32::from_be_bytes(*bytes)))
+}
+
 impl Definition {
     pub(super) async fn load(from: &Cluster, keyspace: &str, name: &str) -> Result<Self, Error> {
         let quoted = quote_table(keyspace, name);
@@ -45,13 +52,9 @@ impl Definition {
         let table = Table::load(&from.session, keyspace, name)
             .await
             .map_err(|e| from.blame(&e))?;
-        let extensions = from.extensions(&table).await?.unwrap_or_default();
-        let renames = extensions.get("messina_renames");
         Ok(Self {
             fingerprint,
-            renames: renames
-                .and_then(|bytes| bytes.first_chunk())
-                .map_or(0, |bytes| u32::from_be_bytes(*bytes)),
+            renames: renames(from, &table).await?,
             id: schema::id(from, &table).await?,
             cdc: CdcOption::load(from, &table).await?,
             objects: from.query(&format!("DESCRIBE TABLE {quoted}"), ()).await?,
@@ -64,7 +67,11 @@ impl Definition {
     }
 
     pub(super) async fn is_current(&self, from: &Cluster) -> Result<bool, Error> {
-        Ok(fingerprint(from, &self.table.quoted()).await? == self.fingerprint)
+        // Two columns of one type can swap their names without changing the description.
+        Ok(
+            fingerprint(from, &self.table.quoted()).await? == self.fingerprint
+                && renames(from, &self.table).await? == self.renames,
+        )
     }
 
     pub(super) fn dropped_until(&self) -> i64 {
@@ -251,4 +258,27 @@ async fn add_types(from: &Cluster, to: &Cluster, table: &Table) -> Result<(), Fa
         }
     }
     Ok(())
+}
+
+/// Names the `new` indexes and views that the target's table lacks, and counts them. They keep their names when their table is
+/// renamed, so the target's table of the former name may have those.
+pub(super) async fn report_missing(
+    to: &Cluster,
+    definition: &Definition,
+    new: &Described,
+) -> Result<u64, Error> {
+    if definition.renames == 0 || new.is_empty() {
+        return Ok(0);
+    }
+    let (quoted, mut missing) = (definition.table.quoted(), 0);
+    let present: Described = to.query(&format!("DESCRIBE TABLE {quoted}"), ()).await?;
+    for (_, kind, name, _) in new {
+        if present.iter().all(|other| other.2 != *name) {
+            say(&format!(
+                "{quoted}: REFUSED {kind} {name}: the target has that name for another table; drop it there, and restart this command"
+            ));
+            missing += 1;
+        }
+    }
+    Ok(missing)
 }

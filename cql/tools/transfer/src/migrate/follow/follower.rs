@@ -193,8 +193,12 @@ impl<'a, 'k> Follower<'a, 'k> {
             } else {
                 alter::add_dependencies(from, to, &definition).await?;
             }
-            self.context
-                .count_refused(schema::create(to, self.name.0, &new).await?);
+            let refused = schema::create(to, self.name.0, &new).await?;
+            self.context.count_refused(refused);
+            if refused == 0 {
+                let missing = alter::report_missing(to, &definition, &new).await?;
+                self.context.count_refused(missing);
+            }
             self.created.clone_from(&definition.objects);
         }
         if schema::find_id(to, self.name.0, &self.name.1)

@@ -2,7 +2,7 @@
 //!
 //! Only here is a unique index given up, and its CREATE then fails. One whose CREATE has succeeded stays, whatever its build finds.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cql_protocol::ErrorBody;
@@ -44,6 +44,8 @@ pub(in crate::exec) struct NewBuild {
     /// The keyspace and the table, if it is of an index.
     indexed: Option<(String, String)>,
     login: Option<Login>,
+    /// The number of the unique index, once it was found. Its columns may be renamed during the wait.
+    number: OnceLock<u32>,
 }
 
 impl NewBuild {
@@ -69,6 +71,7 @@ impl NewBuild {
             ignores_case: matches!(change, Change::CreateIndex(create) if create.ignores_case()),
             indexed,
             login: login.cloned(),
+            number: OnceLock::new(),
         })
     }
 
@@ -86,7 +89,7 @@ impl NewBuild {
         else {
             return Ok(None);
         };
-        let table_in = |state: &ClusterState| state.schema.table(keyspace, name).cloned();
+        let table_in = follow_table(coordinator, keyspace, Some(name.as_str()));
         if table_in(&coordinator.local_shards().state())
             .is_some_and(|table| self.index(&table).is_none())
         {
@@ -122,12 +125,7 @@ impl NewBuild {
         done: &SchemaChange,
         text: &str,
     ) -> Result<Option<String>, ErrorBody> {
-        let table_in = |state: &ClusterState| {
-            state
-                .schema
-                .table(&done.keyspace, done.name.as_ref()?)
-                .cloned()
-        };
+        let table_in = follow_table(coordinator, &done.keyspace, done.name.as_deref());
         let has_ended = |state: &ClusterState| {
             table_in(state).is_none_or(|table| {
                 self.has_ended(state, &table) || self.violated(state, &table).is_some()
@@ -186,13 +184,18 @@ impl NewBuild {
 
     /// The new unique index, unless it is gone.
     fn index<'t>(&self, table: &'t Table) -> Option<&'t Index> {
+        if let Some(number) = self.number.get() {
+            return table.indexes().iter().find(|one| one.number == *number);
+        }
         let columns = self.unique.iter().filter_map(|one| table.column(&one.name));
         let columns = Vec::from_iter(columns.map(Column::id));
-        table.indexes().iter().find(|index| {
+        let found = table.indexes().iter().find(|index| {
             index.is_unique()
                 && index.unique == columns
                 && index.ignores_case() == self.ignores_case
-        })
+        })?;
+        self.number.get_or_init(|| found.number);
+        Some(found)
     }
 
     /// The table of the new unique index and the change that drops it, if rows violate it. Those of a restore never drop it.
@@ -246,6 +249,17 @@ impl NewBuild {
             None => "The unique index was dropped before it was built".to_owned(),
         }
     }
+}
+
+/// Finds the table that has a name now in later states, also after a rename.
+fn follow_table(
+    coordinator: &Coordinator,
+    keyspace: &str,
+    name: Option<&str>,
+) -> impl Fn(&ClusterState) -> Option<Arc<Table>> + Copy + use<> {
+    let state = coordinator.local_shards().state();
+    let id = name.and_then(|name| Some(state.schema.table(keyspace, name)?.id));
+    move |state: &ClusterState| state.schema.table_by_id(id?).cloned()
 }
 
 /// Gives the views and global indexes of a schema batch their moment, and returns the warnings of the builds that go on.
