@@ -12,7 +12,7 @@ from cassandra.cluster import Cluster
 from cassandra.protocol import ConfigurationException
 from conftest import TIMEOUT
 
-REPLICATION = "replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': %d}"
+REPLICATION = "replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': %d}"
 VIEW = "CREATE MATERIALIZED VIEW {0}.a_view AS SELECT * FROM {0}.t WHERE d IS NOT NULL AND {1} PRIMARY KEY (d, p)"
 
 
@@ -195,3 +195,35 @@ def test_three_nodes_and_a_driver_see_one_change(start, connect):
             [won] = filter(None, pool.map(race, range(3)))
         tables = rows(sessions[0], "SELECT table_name FROM system_schema.tables WHERE keyspace_name = 'k'")
         assert [table for table in tables if table[0].startswith("race")] == won
+
+
+def test_a_keyspace_is_replaced_by_one_with_strong_tables_and_survives_a_restart(start, connect):
+    given_id = "5c9e0000-0000-1000-8000-000000000001"
+    with start() as cluster:
+        [node] = cluster.nodes
+        with connect(f"{node.address}:{node.port}") as session:
+            keyspace = f"CREATE KEYSPACE k WITH {REPLICATION % 1}"
+            session.execute(batch(keyspace, "CREATE TYPE k.u (a int)", "CREATE TABLE k.t (p int PRIMARY KEY)"))
+            session.execute("INSERT INTO k.t (p) VALUES (9)")
+            session.execute(
+                batch(
+                    "DROP KEYSPACE k",
+                    keyspace,
+                    "CREATE TYPE k.u (b text)",
+                    "CREATE TABLE k.t (p int PRIMARY KEY, d date, v frozen<u>) WITH transactional_mode = 'full'",
+                    "CREATE UNIQUE INDEX ON k.t (d)",
+                    VIEW.format("k", "p IS NOT NULL"),
+                    "ALTER TABLE k.t WITH cdc = true",
+                    f"CREATE TABLE k.given (p int PRIMARY KEY) WITH id = {given_id}",
+                )
+            )
+            session.execute("INSERT INTO k.t (p, d, v) VALUES (1, '2026-01-01', {b: 'x'})")
+            session.execute("INSERT INTO k.given (p) VALUES (3)")
+        node.stop()
+        cluster.start()
+        with connect(f"{node.address}:{node.port}") as session:
+            assert rows(session, "SELECT p, v.b FROM k.a_view") == rows(session, "SELECT p, v.b FROM k.t") == [(1, "x")]
+            assert rows(session, "SELECT p FROM k.t_scylla_cdc_log") == [(1,)]
+            assert rows(session, "SELECT p FROM k.given") == [(3,)]
+            with pytest.raises(InvalidRequest, match="unique"):
+                session.execute("INSERT INTO k.t (p, d) VALUES (2, '2026-01-01')")
