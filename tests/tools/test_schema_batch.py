@@ -111,6 +111,21 @@ def test_a_violated_unique_index_is_a_warning(session, keyspace):
     assert rows(session, f"SELECT index_name FROM system_schema.indexes WHERE keyspace_name = '{keyspace}'") == [("u",)]
 
 
+def test_tables_swap_their_names_in_one_change(session, shop):
+    session.execute(
+        batch(
+            f"CREATE TABLE {shop}.next (p int PRIMARY KEY, v text)",
+            f"ALTER TABLE {shop}.t RENAME TO old",
+            f"ALTER TABLE {shop}.next RENAME TO t",
+            f"ALTER TABLE {shop}.old RENAME v TO w",
+            f"ALTER TABLE {shop}.old ADD v int",
+        )
+    )
+    assert rows(session, f"SELECT p FROM {shop}.t") == []
+    assert rows(session, f"SELECT w, v FROM {shop}.old") == [("old", None)]
+    assert rows(session, f"SELECT w FROM {shop}.a_view") == [("old",)]
+
+
 def test_the_shell_sends_it_whole(binary, address, session, keyspace):
     script = batch("CREATE TABLE a (p int PRIMARY KEY)", "CREATE TABLE b (p nope PRIMARY KEY)")
     tables = f"SELECT table_name FROM system_schema.tables WHERE keyspace_name = '{keyspace}'"

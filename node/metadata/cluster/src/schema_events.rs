@@ -1,6 +1,7 @@
 //! The events that tell clients how the schema changed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::iter::once;
 use std::sync::Arc;
 
 use cql_schema::{
@@ -11,6 +12,10 @@ use node_env::ColdCollect as _;
 
 /// Everything that users have changed, in the order in which it can be read again: what is gone goes from the inside out,
 /// what is new comes from the outside in.
+///
+/// A new keyspace that has objects, and a new table that has views, are also reported as updated. The Python driver handles two
+/// events at a time, and forgets an object whose keyspace or base table it has not loaded yet. With both of its threads
+/// loading that, one has finished before the next event is handled.
 ///
 /// Costs a look at each keyspace, at the types and functions of those that are not shared, and at `tables`: no other may have changed.
 #[must_use]
@@ -65,6 +70,15 @@ pub fn schema_events(
         };
         let keyspace = change.map(|change| event(change, ChangeTarget::Keyspace, new, None));
         events.extend(keyspace);
+        let is_empty = new.types.is_empty() && new.functions.is_empty() && new.tables.is_empty();
+        if old.is_none() && !is_empty {
+            events.push(event(
+                ChangeKind::Updated,
+                ChangeTarget::Keyspace,
+                new,
+                None,
+            ));
+        }
         let annotated = old.into_iter().flat_map(|old| annotated_types(old, new));
         let types = changed(old.map(|old| &old.types), &new.types)
             .chain(annotated.map(|name| (ChangeKind::Updated, name)));
@@ -77,7 +91,18 @@ pub fn schema_events(
         let is_view = |name: &str| has.get(name).is_some_and(|table| table.view.is_some());
         let (views, tables): (Vec<_>, Vec<_>) =
             changed(Some(&had), &has).partition(|(_, name)| is_view(name));
-        let tables = tables.into_iter().chain(views);
+        let has_view = |name: &str| {
+            let mut views = has
+                .get(name)
+                .into_iter()
+                .flat_map(|base| after.views_of(base));
+            views.any(|view| !view.is_index())
+        };
+        let tables = tables.into_iter().flat_map(|(kind, name)| {
+            let is_repeated = kind == ChangeKind::Created && has_view(name);
+            once((kind, name)).chain(is_repeated.then_some((ChangeKind::Updated, name)))
+        });
+        let tables = tables.chain(views);
         events.extend(tables.map(|(kind, name)| event(kind, ChangeTarget::Table, new, Some(name))));
     }
     events

@@ -229,6 +229,26 @@ fn it_is_one_command_and_survives_a_snapshot() {
 }
 
 #[test]
+fn drivers_hear_twice_of_a_new_keyspace_before_its_objects() {
+    let mut world = cluster(&[FEATURES]);
+    world.told.clear();
+    let changes = vec![create_keyspace("n"), create_type("n.u")];
+    assert_eq!(batch(&mut world, 1, changes), Fate::Done);
+    let events = world
+        .told
+        .iter()
+        .filter_map(|line| line.strip_prefix("1 tells "));
+    assert_eq!(
+        Vec::from_iter(events),
+        [
+            "CREATED KEYSPACE n",
+            "UPDATED KEYSPACE n",
+            "CREATED TYPE n u"
+        ]
+    );
+}
+
+#[test]
 fn a_failing_statement_is_named_and_nothing_changes() {
     let mut world = cluster(&[FEATURES; 2]);
     assert_eq!(
