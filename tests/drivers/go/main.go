@@ -72,16 +72,44 @@ func renames(session *gocql.Session) {
 	expect("after the swap", read(), row{"a": 2})
 	must(session.Query("ALTER TABLE dialogue_go.former RENAME TO latter").Exec())
 	// The driver gathers events before it acts on them.
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+	eventually("the metadata has the rename", func() bool {
 		keyspace, err := session.KeyspaceMetadata("dialogue_go")
 		must(err)
-		if table := keyspace.Tables["latter"]; table != nil && keyspace.Tables["former"] == nil {
-			expect("the renamed column", table.Columns["a"].Type.Type(), gocql.TypeInt)
-			expect("the base of the view", keyspace.MaterializedViews["by_b"].BaseTable.Name, "latter")
-			return
+		table := keyspace.Tables["latter"]
+		if table == nil || keyspace.Tables["former"] != nil {
+			return false
 		}
+		expect("the renamed column", table.Columns["a"].Type.Type(), gocql.TypeInt)
+		expect("the base of the view", keyspace.MaterializedViews["by_b"].BaseTable.Name, "latter")
+		return true
+	})
+}
+
+// The driver's metadata has neither options nor indexes, so only a transaction shows the conversion.
+func batchAndConversion(session *gocql.Session) {
+	must(session.Query("BEGIN SCHEMA BATCH CREATE TABLE dialogue_go.one (id int PRIMARY KEY, v int); " +
+		"CREATE TABLE dialogue_go.two (id int PRIMARY KEY); APPLY BATCH").Exec())
+	eventually("the metadata has both tables", func() bool {
+		keyspace, err := session.KeyspaceMetadata("dialogue_go")
+		must(err)
+		return keyspace.Tables["one"] != nil && keyspace.Tables["two"] != nil
+	})
+	insert := "INSERT INTO dialogue_go.one (id, v) VALUES (?, ?)"
+	must(session.Query(insert, 1, 1).Exec())
+	must(session.Query("ALTER TABLE dialogue_go.one WITH transactional_mode = 'full'").Exec())
+	eventually("the table takes transactions", func() bool {
+		return session.Query("BEGIN TRANSACTION UPDATE dialogue_go.one SET v = 2 WHERE id = 1; COMMIT TRANSACTION").Exec() == nil
+	})
+	must(session.Query(insert, 2, 3).Exec())
+	var sum int
+	must(session.Query("SELECT sum(v) FROM dialogue_go.one").Scan(&sum))
+	expect("the rows of the converted table", sum, 5)
+}
+
+func eventually(what string, holds func() bool) {
+	for deadline := time.Now().Add(time.Minute); !holds(); time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			log.Fatal("the metadata lacks the rename")
+			log.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
@@ -208,6 +236,7 @@ func main() {
 	}
 	if os.Getenv("DIALOGUE_RENAMES") == "1" {
 		renames(session)
+		batchAndConversion(session)
 	}
 	if os.Getenv("DIALOGUE_CDC") == "1" {
 		changes(*cluster)

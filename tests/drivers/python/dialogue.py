@@ -512,6 +512,14 @@ def renames(session, cluster):
         other.shutdown()
 
 
+def batch_and_conversion(session, cluster):
+    tables = lambda: cluster.metadata.keyspaces[KEYSPACE].tables
+    session.execute("BEGIN SCHEMA BATCH CREATE TABLE one (id int PRIMARY KEY); CREATE TABLE two (id int PRIMARY KEY); APPLY BATCH")
+    wait_for(lambda: "one" in tables() and "two" in tables())
+    session.execute("ALTER TABLE one WITH transactional_mode = 'full'")
+    wait_for(lambda: tables()["one"].extensions.get("transactional_mode") == b"full")
+
+
 def routed_reads(session):
     """Prints where the default policy, which is token-aware, sends each read, for ../routing.py."""
     select = session.prepare("SELECT name FROM simple WHERE id = ?")
@@ -537,6 +545,7 @@ def main():
                 transactions(session)
             if os.environ.get("DIALOGUE_RENAMES") == "1":
                 renames(session, cluster)
+                batch_and_conversion(session, cluster)
         else:
             after(session, cluster)
             routed_reads(session)

@@ -1,4 +1,5 @@
 import com.datastax.oss.driver.api.core.ConsistencyLevel;
+import com.datastax.oss.driver.api.core.CqlIdentifier;
 import com.datastax.oss.driver.api.core.CqlSession;
 import com.datastax.oss.driver.api.core.config.DefaultDriverOption;
 import com.datastax.oss.driver.api.core.config.DriverConfigLoader;
@@ -13,6 +14,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.locks.LockSupport;
 
 /** What an application written with the Java driver does: connect, create, insert, select. */
 public class Dialogue {
@@ -59,6 +61,19 @@ public class Dialogue {
     check(keyspace.getTable("former").isEmpty(), "the old name is gone");
     check(keyspace.getTable("latter").get().getIndex("former_a").get().getTarget().equals("b"), "the index follows");
     check(keyspace.getView("by_b").get().getBaseTable().asInternal().equals("latter"), "the view follows");
+  }
+
+  static void batchAndConversion(CqlSession session) {
+    session.execute("BEGIN SCHEMA BATCH CREATE TABLE dialogue_java.one (id int PRIMARY KEY);"
+        + " CREATE TABLE dialogue_java.two (id int PRIMARY KEY); APPLY BATCH");
+    check(session.getMetadata().getKeyspace("dialogue_java").get().getTable("one").isPresent(), "the first table of the batch");
+    session.execute("ALTER TABLE dialogue_java.two WITH transactional_mode = 'full'");
+    long deadline = System.nanoTime() + Duration.ofMinutes(1).toNanos();
+    while (!session.getMetadata().getKeyspace("dialogue_java").get().getTable("two").get().getOptions()
+        .get(CqlIdentifier.fromInternal("extensions")).toString().contains("transactional_mode")) {
+      check(System.nanoTime() < deadline, "the metadata has the mode");
+      LockSupport.parkNanos(Duration.ofMillis(100).toNanos());
+    }
   }
 
   static void counters(CqlSession session) {
@@ -178,7 +193,10 @@ public class Dialogue {
       counters(session);
       if ("1".equals(System.getenv("DIALOGUE_TRANSACTIONS"))) transactions(session);
       if ("1".equals(System.getenv("DIALOGUE_CDC"))) new Changes(session).run();
-      if ("1".equals(System.getenv("DIALOGUE_RENAMES"))) renames(session);
+      if ("1".equals(System.getenv("DIALOGUE_RENAMES"))) {
+        renames(session);
+        batchAndConversion(session);
+      }
       routedReads(session);
       System.out.println("java: connect, create, insert, select ok");
     }
