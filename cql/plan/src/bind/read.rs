@@ -207,14 +207,16 @@ impl ReadPlan {
         let named = named.and_then(|(body, table)| Some((Position::decode(body).ok()?, table)));
         let position = match named {
             Some((position, table)) if table == self.table.id.0.as_bytes() => position,
-            Some(_) => {
+            // Until an upgrade is finalized, a state does not name its table, and no table is renamed.
+            None if self.table.renames == 0 => {
+                Position::decode(state).map_err(|error| damaged(error.to_string()))?
+            }
+            Some(_) | None => {
                 return Err(damaged(
                     "it belongs to another statement, or to a table that was renamed or dropped since"
                         .to_owned(),
                 ));
             }
-            // Until an upgrade is finalized, a state does not name its table.
-            None => Position::decode(state).map_err(|error| damaged(error.to_string()))?,
         };
         let keys = self.table.partition_key().len();
         if let Err(error) = position.key.components(keys) {

@@ -293,7 +293,8 @@ fn column_names(statement: &StatementKind) -> Vec<&Name> {
             match &relation.left {
                 Left::Column(column)
                 | Left::Element { column, .. }
-                | Left::Field { column, .. } => {
+                | Left::Field { column, .. }
+                | Left::Coalesce { column, .. } => {
                     names.push(column);
                 }
                 Left::Columns(several) | Left::Token(several) => names.extend(several),

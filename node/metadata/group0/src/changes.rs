@@ -70,7 +70,7 @@ enum Stage {
     /// Capacity in the local commit log.
     Capacity(Box<Prepared>),
     /// That its command is applied here, or another one in its place.
-    Commit(Submitted),
+    Commit(Box<Submitted>),
     /// That another member is the leader.
     LeaderTransfer,
 }
@@ -351,7 +351,7 @@ impl PendingChanges {
             at: cx.now.tick,
             has_skipped_entries: false,
         };
-        self.in_flight = Some((change, Stage::Commit(submitted)));
+        self.in_flight = Some((change, Stage::Commit(Box::new(submitted))));
         None
     }
 
@@ -485,7 +485,7 @@ impl PendingChanges {
         is_such: impl Fn(&Submitted) -> bool,
     ) -> Option<(Change, Submitted)> {
         match self.take_if(|stage| matches!(stage, Stage::Commit(own) if is_such(own)))? {
-            (change, Stage::Commit(submitted)) => Some((change, submitted)),
+            (change, Stage::Commit(submitted)) => Some((change, *submitted)),
             (_, stage) => unreachable!("a submitted change is in stage {stage:?}"),
         }
     }

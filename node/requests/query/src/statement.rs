@@ -407,15 +407,17 @@ impl Statement {
     /// Whether the tables and functions it was planned against are still the same.
     pub(crate) fn is_current(&self, state: &ClusterState) -> bool {
         self.schema == state.schema.version()
-            || self.tables.iter().all(|(id, version)| {
-                state
-                    .schema
-                    .table_by_id(*id)
-                    .is_some_and(|table| table.version == *version)
-            }) && self
-                .functions
-                .as_ref()
-                .is_none_or(|functions| functions.are_current(&state.schema))
+            || self.pages_name_table == state.feature_enabled(ClusterFeature::Renames)
+                && self.tables.iter().all(|(id, version)| {
+                    state
+                        .schema
+                        .table_by_id(*id)
+                        .is_some_and(|table| table.version == *version)
+                })
+                && self
+                    .functions
+                    .as_ref()
+                    .is_none_or(|functions| functions.are_current(&state.schema))
                 && self.native_calls.are_current(&state.schema)
     }
 }

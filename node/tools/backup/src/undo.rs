@@ -176,7 +176,9 @@ impl Last<'_> {
     /// Why it cannot be undone by its snapshot, if it is no DROP or TRUNCATE of tables alone.
     fn obstacle(&self) -> Option<String> {
         let has = |kind| self.losses.iter().any(|loss| loss.kind == kind);
-        if self.losses.len() > 1 && !self.tables.is_empty() && !has(LossKind::Keyspace) {
+        let owners = self.losses.iter().map(|loss| (&loss.keyspace, &loss.table));
+        let has_several_owners = BTreeSet::cold_from_iter(owners).len() > 1;
+        if has_several_owners && !self.tables.is_empty() && !has(LossKind::Keyspace) {
             let tables = self.losses.iter().filter(|loss| loss.incarnation.is_some());
             let commands =
                 String::from_iter(tables.map(|loss| {
@@ -197,6 +199,8 @@ impl Last<'_> {
             "A type has no snapshot. Create it again."
         } else if has(LossKind::Function) || has(LossKind::Aggregate) {
             "A function or aggregate has no snapshot. Create it again."
+        } else if self.losses.len() > 1 && !has(LossKind::Keyspace) {
+            "The order of these statements is not known. Name one table."
         } else {
             return None;
         };
