@@ -179,7 +179,7 @@ fn a_table_with_a_view_and_an_index_is_converted_under_load(
                 Vec::new(),
             );
             while !has_ended.get() {
-                let key = 8 * written.len() as i32 + 2 * kind;
+                let key = 8 * i32::try_from(written.len()).unwrap() + 2 * kind;
                 let insert = |key| format!("INSERT INTO k.t (p, v, w) VALUES ({key}, {key}, 1)");
                 let (statement, keys) = match kind {
                     0 | 1 => (insert(key), vec![key]),
