@@ -126,21 +126,40 @@ BEGIN TRANSACTION DELETE FROM t WHERE k = ?; COMMIT TRANSACTION;
 
 # Each branch needs its permissions, and a read by a unique index those of any read.
 CREATE TABLE users (k int PRIMARY KEY, email text NOT NULL MASKED WITH DEFAULT, name text, pin int MASKED WITH mask_replace(0)) WITH transactional_mode = 'full';
+-- created table $KS.users
 CREATE UNIQUE INDEX ON users (email);
+-- updated table $KS.users
 CREATE UNIQUE INDEX ON users (name);
+-- updated table $KS.users
 INSERT INTO users (k, email, name, pin) VALUES (1, 'a', 'ann', 1234);
+-- ok
 CREATE ROLE eve WITH LOGIN = true AND PASSWORD = '$PASSWORD';
+-- ok
 @as eve BEGIN TRANSACTION SELECT k FROM users WHERE name = 'ann'; COMMIT TRANSACTION;
+-- error UNAUTHORIZED: User eve has no SELECT permission on <table $KS.users> or any of its parents [errors#unauthorized]
 GRANT SELECT ON users TO eve;
+-- ok
 @as eve BEGIN TRANSACTION SELECT k, pin FROM users WHERE name = 'ann'; COMMIT TRANSACTION;
+-- k int | pin int
+-- 1     | 0
 @as eve BEGIN TRANSACTION LET u = (SELECT * FROM users WHERE name = 'ann'); SELECT coalesce(u.pin, 1); COMMIT TRANSACTION;
+-- system.coalesce(u.pin, 1) int
+-- 0
 @as eve BEGIN TRANSACTION LET u = (SELECT k FROM users WHERE email = 'a'); SELECT u.k; COMMIT TRANSACTION;
+-- error UNAUTHORIZED: User eve has no UNMASK nor SELECT_MASKED permission on table $KS.users, cannot query masked columns [email] [errors#unauthorized]
 @as eve BEGIN TRANSACTION LET u = (SELECT * FROM users WHERE k = 1); SELECT [branch]; IF u IS NULL THEN ELSE IF coalesce(u.pin, 0) = 1234 THEN END IF COMMIT TRANSACTION;
+-- error UNAUTHORIZED: User eve has no UNMASK nor SELECT_MASKED permission on table $KS.users, cannot query masked columns [pin] [errors#unauthorized]
 @as eve BEGIN TRANSACTION LET u = (SELECT * FROM users WHERE k = 1); IF u IS NOT NULL THEN ELSE DELETE FROM users WHERE k = 1; END IF COMMIT TRANSACTION;
+-- error UNAUTHORIZED: User eve has no MODIFY permission on <table $KS.users> or any of its parents [errors#unauthorized]
 
 # The test of NOT NULL needs no SELECT, but a calculation does.
 REVOKE SELECT ON users FROM eve;
+-- ok
 GRANT MODIFY ON users TO eve;
+-- ok
 @as eve UPDATE users SET pin = 1 WHERE k = 1;
+-- ok
 @as eve UPDATE users SET pin = 1 WHERE k = 2;
+-- error INVALID: Column 'email' is NOT NULL, and the row would have no value for it; set it in this write [errors#constraint]
 @as eve UPDATE users SET pin = coalesce(pin, 0) + 1 WHERE k = 1;
+-- error UNAUTHORIZED: User eve has no SELECT permission on <table $KS.users> or any of its parents [errors#unauthorized]
