@@ -58,8 +58,14 @@ CREATE UNIQUE INDEX ON users (nick) WITH OPTIONS = {'normalize': 'true'};
 -- error INVALID: A unique index has no option normalize (line 1:52 ''normalize''); its only option is case_sensitive [errors#definition]
 
 # A build finds the rows that differ only in case, also beside an index that tells them apart.
-CREATE UNIQUE INDEX any_code ON users (code) WITH OPTIONS = {'case_sensitive': 'false'};
--- error INVALID
+CREATE TABLE codes (k int, c int, code text, PRIMARY KEY (k, c)) WITH transactional_mode = 'full';
+-- created table $KS.codes
+CREATE UNIQUE INDEX ON codes (code);
+-- updated table $KS.codes
+INSERT INTO codes (k, c, code) VALUES (1, 1, 'a'), (1, 2, 'A');
+-- ok
+CREATE UNIQUE INDEX any_code ON codes (code) WITH OPTIONS = {'case_sensitive': 'false'};
+-- error INVALID: Cannot build the unique index any_code: the rows (k = 1 AND c = 2) and (k = 1 AND c = 1) have the same value; change the rows, and create the index again [errors#invalid]
 CREATE TABLE copy LIKE users WITH INDEXES;
 -- created table $KS.copy
 INSERT INTO copy (id, email) VALUES (1, 'a');
