@@ -76,6 +76,25 @@ public class Dialogue {
     }
   }
 
+  /** Without metadata IDs, the driver keeps the columns of its first PREPARE unless rows come with their own. */
+  static void renamesWithProtocolV4(InetSocketAddress node) {
+    DriverConfigLoader config =
+        DriverConfigLoader.programmaticBuilder()
+            .withDuration(DefaultDriverOption.REQUEST_TIMEOUT, Duration.ofSeconds(30))
+            .withString(DefaultDriverOption.PROTOCOL_VERSION, "V4")
+            .build();
+    try (CqlSession session =
+        CqlSession.builder().addContactPoint(node).withLocalDatacenter("datacenter1").withConfigLoader(config).build()) {
+      session.execute("CREATE TABLE dialogue_java.ledger (id int PRIMARY KEY, credit int, debit int)");
+      session.execute("INSERT INTO dialogue_java.ledger (id, credit, debit) VALUES (1, 10, 20)");
+      PreparedStatement select = session.prepare("SELECT * FROM dialogue_java.ledger WHERE id = 1");
+      check(session.execute(select.bind()).one().getInt("debit") == 20, "before the columns are reordered");
+      session.execute("ALTER TABLE dialogue_java.ledger RENAME credit TO income");
+      Row row = session.execute(select.bind()).one();
+      check(row.getInt("debit") == 20 && row.getInt("income") == 10, row.getFormattedContents());
+    }
+  }
+
   static void counters(CqlSession session) {
     session.execute("CREATE TABLE dialogue_java.counted (id int PRIMARY KEY, hits counter)");
     PreparedStatement add = session.prepare("UPDATE dialogue_java.counted SET hits = hits + ? WHERE id = ?");
@@ -196,6 +215,7 @@ public class Dialogue {
       if ("1".equals(System.getenv("DIALOGUE_RENAMES"))) {
         renames(session);
         batchAndConversion(session);
+        renamesWithProtocolV4(node);
       }
       routedReads(session);
       System.out.println("java: connect, create, insert, select ok");
