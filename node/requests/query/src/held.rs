@@ -14,7 +14,8 @@ use node_env::Deadline;
 use crate::exec::Outcome;
 
 /// How long a request waits. Its client then does better with another node, because this one may be cut off.
-const WAIT_MAX: Duration = Duration::from_secs(2);
+/// The Java driver gives up after 2 s.
+const WAIT_MAX: Duration = Duration::from_millis(1_500);
 
 const HELD: &str = "conversion";
 
