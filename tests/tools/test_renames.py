@@ -60,3 +60,12 @@ def test_a_standby_reports_the_indexes_that_a_renamed_table_lacks(cql, follow):
     run.expect("REFUSED index one")
     run.process.send_signal(signal.SIGUSR1)
     run.end(3)
+
+
+def test_a_rename_warns_when_it_ends_the_audit_of_a_table(start, connect):
+    with start(audit="table", audit_tables="k.a,k.b") as cluster, connect(f"{cluster.nodes[0].address}:{cluster.port}") as session:
+        session.execute("CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}")
+        session.execute("CREATE TABLE k.a (p int PRIMARY KEY)")
+        assert not session.execute("ALTER TABLE k.a RENAME TO b").response_future.warnings
+        (warning,) = session.execute("ALTER TABLE k.b RENAME TO c").response_future.warnings
+        assert "k.c is no longer audited" in warning

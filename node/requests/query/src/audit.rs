@@ -179,25 +179,10 @@ impl AuditTrail {
             };
             // An attempt is of interest wherever it aims, and so is administration.
             let ignores_filter = is_denied || is_restricted || category == "ADMIN";
-            if self.wants(category) && (ignores_filter || self.covers(keyspace, name)) {
+            if self.wants(category) && (ignores_filter || self.audit.covers(keyspace, name)) {
                 self.record(category, text, level, Some(keyspace), name);
             }
         }
-    }
-
-    fn covers(&self, keyspace: &str, table: Option<&str>) -> bool {
-        let objects = &self.audit.objects;
-        let table_in = |name: &str, is_it: &dyn Fn(&str) -> bool| {
-            name.split_once('.')
-                .is_some_and(|(name_keyspace, table)| name_keyspace == keyspace && is_it(table))
-        };
-        // DROP KEYSPACE takes the tables along.
-        table.is_none()
-            && objects
-                .included
-                .iter()
-                .any(|name| table_in(name, &|_| true))
-            || objects.has(|name| name == keyspace || table_in(name, &|name| Some(name) == table))
     }
 
     /// Something that is no statement.
@@ -312,5 +297,36 @@ impl AuditedRequest {
 impl Drop for AuditedRequest {
     fn drop(&mut self) {
         drop(self.persist(None));
+    }
+}
+
+impl Audit {
+    fn covers(&self, keyspace: &str, table: Option<&str>) -> bool {
+        let objects = &self.objects;
+        let table_in = |name: &str, is_it: &dyn Fn(&str) -> bool| {
+            name.split_once('.')
+                .is_some_and(|(name_keyspace, table)| name_keyspace == keyspace && is_it(table))
+        };
+        // DROP KEYSPACE takes the tables along.
+        table.is_none()
+            && objects
+                .included
+                .iter()
+                .any(|name| table_in(name, &|_| true))
+            || objects.has(|name| name == keyspace || table_in(name, &|name| Some(name) == table))
+    }
+
+    /// Warns of the tables that were audited by their names, and are not under their new ones.
+    pub(crate) fn rename_warnings(&self, before: &Schema, after: &Schema) -> Vec<String> {
+        let covers = |table: &Table| self.covers(&table.keyspace, Some(&*table.name));
+        let changed = after.tables_changed_since(before).into_iter();
+        let both = changed.filter_map(|(_, old, new)| old.zip(new));
+        let escaped = both.filter(|(old, new)| covers(old) && !covers(new));
+        Vec::from_iter(escaped.map(|(_, new)| {
+            format!(
+                "{}.{} is no longer audited; add its new name to audit_tables on each node",
+                new.keyspace, new.name
+            )
+        }))
     }
 }

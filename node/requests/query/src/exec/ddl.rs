@@ -113,6 +113,7 @@ impl DdlExecutor {
         let is_about_access = matches!(statement, Group0Statement::Access(_));
         let build = NewBuild::of(&statement, login.as_ref());
         let converted = conversion::converted_table(&statement, &coordinator.state());
+        let before = coordinator.local_shards().state().schema.clone();
         // A step of a recovery, which changes only this node.
         let is_local = matches!(&statement, Group0Statement::Truncate(table, _) if &*table.keyspace == "system");
         let log = DdlLog::begin(&statement, login.as_ref(), description);
@@ -151,6 +152,7 @@ impl DdlExecutor {
         if is_local {
             return Ok(outcome);
         }
+        outcome.warnings.extend(self.audit_warnings(&before));
         self.await_agreement(is_about_access, &mut outcome).await;
         if let Some(build) = build {
             outcome.warnings.extend(match &outcome.done {
@@ -168,6 +170,15 @@ impl DdlExecutor {
             warnings.extend(Box::pin(conversion::wait(table, coordinator)).await?);
         }
         Ok(outcome)
+    }
+
+    /// Warns of the tables that renames have taken out of the audit since a schema.
+    pub(super) fn audit_warnings(&self, before: &Schema) -> Vec<String> {
+        let state = self.coordinator.local_shards().state();
+        let audit = self.clients.policy.load().audit.clone();
+        audit.map_or_else(Vec::new, |audit| {
+            audit.rename_warnings(before, &state.schema)
+        })
     }
 
     /// Waits until the other nodes have applied a change, and warns of those that are late.

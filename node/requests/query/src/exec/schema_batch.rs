@@ -159,6 +159,7 @@ impl SchemaBatchRequest {
         })?;
         let warnings = batch_warnings(&before, &ddl.clients, &ddl.coordinator);
         outcome.warnings.extend(warnings);
+        outcome.warnings.extend(ddl.audit_warnings(&before));
         ddl.await_agreement(false, &mut outcome).await;
         let built = wait_for_all(&ddl.coordinator, &outcome.builds).await;
         outcome.warnings.extend(built);
