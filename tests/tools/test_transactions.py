@@ -122,3 +122,23 @@ def test_a_restore_and_an_undo_keep_the_mode(run: Run, node: Node, session: Sess
     session.execute(f"DROP KEYSPACE {keyspace}")
     run("restore", "--undo", keyspace, *host)
     check_users(session, users)
+
+
+def test_a_write_that_leaves_out_a_not_null_column_has_the_limit_of_in(session: Session, keyspace: str) -> None:
+    table = f"{keyspace}.required"
+    columns = "k int PRIMARY KEY, email text NOT NULL, v blob"
+    session.execute(f"CREATE TABLE {table} ({columns}) WITH transactional_mode = 'full'")
+    update = session.prepare(f"UPDATE {table} SET v = ? WHERE k IN ?")
+    with pytest.raises(InvalidRequest, match="exceed 33554432 bytes"):
+        session.execute(update, [bytes(200_000), list(range(200))])
+
+
+def test_the_older_of_two_unique_indexes_decides_about_case(session: Session, users: str, keyspace: str) -> None:
+    session.execute(f"CREATE UNIQUE INDEX any_case ON {users} (name) WITH OPTIONS = {{'case_sensitive': 'false'}}")
+    select = f"SELECT id FROM {users} WHERE name = 'ANN'"
+    reads = [select, f"BEGIN TRANSACTION {select}; COMMIT TRANSACTION"]
+    assert [session.execute(read).all() for read in reads] == [[], []]
+    with pytest.raises(InvalidRequest, match="any_case"):
+        session.execute(f"INSERT INTO {users} (id, name) VALUES (3, 'ANN')")
+    session.execute(f"DROP INDEX {keyspace}.users_name_idx")
+    assert [session.execute(read).all() for read in reads] == [[(1,)], [(1,)]]

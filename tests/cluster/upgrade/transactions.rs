@@ -60,7 +60,8 @@ async fn transactions_are_refused_until_all_nodes_support_them() {
     assert_eq!(texts(&nodes[0], read).await, [["ax"], ["by"]]);
 }
 
-const EXTENDED: [&str; 8] = [
+const EXTENDED: [&str; 9] = [
+    "CREATE UNIQUE INDEX ON k.t (v, n) WITH OPTIONS = {'case_sensitive': 'true'}",
     "DELETE FROM k.t WHERE p = 1 IF coalesce(n, 0) = 0",
     "SELECT coalesce(n, 0) FROM k.t",
     "UPDATE k.t SET v = 'a', n = coalesce(n, 0) + 1 WHERE p = 1",
