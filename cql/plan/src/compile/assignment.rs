@@ -93,28 +93,9 @@ pub(crate) fn assignment_action(
             };
             Term::compile(value, receiver(column), variables).map(|term| Action::Add(term, place))
         }
-        (AstTarget::Column(name), AssignmentOp::Subtract) => match &column.ty {
-            CqlType::Set { frozen: false, .. } => {
-                Term::compile(value, receiver(column), variables).map(Action::Remove)
-            }
-            CqlType::Map {
-                key, frozen: false, ..
-            } => {
-                let ty = CqlType::Set {
-                    element: Arc::clone(key),
-                    frozen: true,
-                };
-                let to = Receiver {
-                    name: &column.name,
-                    ty: &ty,
-                };
-                Term::compile(value, to, variables).map(Action::Remove)
-            }
-            CqlType::List { frozen: false, .. } => {
-                Term::compile(value, receiver(column), variables).map(Action::RemoveEqual)
-            }
-            _ => Err(not_multi_cell(column, "-").at(name.span)),
-        },
+        (AstTarget::Column(name), AssignmentOp::Subtract) => {
+            removal_action((column, name.span), value, variables)
+        }
         (AstTarget::Element { key, column: name }, AssignmentOp::Set) => match &column.ty {
             CqlType::Map {
                 key: key_ty,
@@ -150,6 +131,35 @@ pub(crate) fn assignment_action(
             "this assignment to an element or field",
             target.column().span,
         )),
+    }
+}
+
+fn removal_action(
+    (column, span): (&Column, Span),
+    value: &Expr,
+    variables: &mut Variables,
+) -> Result<Action, PlanError> {
+    match &column.ty {
+        CqlType::Set { frozen: false, .. } => {
+            Term::compile(value, receiver(column), variables).map(Action::Remove)
+        }
+        CqlType::Map {
+            key, frozen: false, ..
+        } => {
+            let ty = CqlType::Set {
+                element: Arc::clone(key),
+                frozen: true,
+            };
+            let to = Receiver {
+                name: &column.name,
+                ty: &ty,
+            };
+            Term::compile(value, to, variables).map(Action::Remove)
+        }
+        CqlType::List { frozen: false, .. } => {
+            Term::compile(value, receiver(column), variables).map(Action::RemoveEqual)
+        }
+        _ => Err(not_multi_cell(column, "-").at(span)),
     }
 }
 

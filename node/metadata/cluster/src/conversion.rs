@@ -1,13 +1,8 @@
 //! The stored state of the conversion of a table to a strongly consistent one; see `docs/internals/conversion.md`.
 
-use std::sync::Arc;
-
-use cql_schema::Table;
-use cql_types::{TableId, WriteTime};
+use cql_types::WriteTime;
 use system_tables::system::tablets::extended::Static;
 pub use system_tables::types::ConversionStage;
-
-use crate::state::ClusterState;
 
 /// How far the last conversion of a table has come.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -55,48 +50,5 @@ impl Conversion {
             self.stage,
             ConversionStage::Frozen | ConversionStage::ViewsFrozen
         )
-    }
-}
-
-impl ClusterState {
-    /// The conversion of a table, or of the base table of a view, an index or a CDC log. One that was cancelled does not count.
-    #[must_use]
-    pub fn conversion(&self, table: TableId) -> Option<&Conversion> {
-        let table = self.schema.table_by_id(table)?;
-        let base = table.view.as_ref().map(|view| view.base);
-        let base = (self.schema).table_by_id(base.or(table.cdc_base).unwrap_or(table.id))?;
-        let conversion = self.tablets.get(base.id)?.conversion()?;
-        (conversion.has_ended() != base.is_converting()).then_some(conversion)
-    }
-
-    /// Whether the replicas of a table refuse every write that neither a repair nor a Raft log brings.
-    #[must_use]
-    pub fn is_frozen(&self, table: &Table) -> bool {
-        self.conversion(table.id)
-            .is_some_and(|conversion| match conversion.stage {
-                ConversionStage::Frozen => table.view.is_none(),
-                ConversionStage::ViewsFrozen => !table.is_index(),
-                ConversionStage::Done => true,
-                ConversionStage::Repairing
-                | ConversionStage::Draining
-                | ConversionStage::Failed => false,
-            })
-    }
-
-    /// A table and its materialized views, whose tablets all get Raft groups when it is converted.
-    pub fn converted_with<'s>(
-        &'s self,
-        table: &'s Arc<Table>,
-    ) -> impl Iterator<Item = &'s Arc<Table>> {
-        let views = self.schema.views_of(table).filter(|view| !view.is_index());
-        [table].into_iter().chain(views)
-    }
-
-    /// How many tablets those have.
-    #[must_use]
-    pub fn tablets_to_convert(&self, table: &Arc<Table>) -> usize {
-        let maps = self.converted_with(table);
-        let maps = maps.filter_map(|table| self.tablets.get(table.id));
-        maps.map(|map| map.tablets().len()).sum()
     }
 }

@@ -13,6 +13,7 @@ use system_tables::catalog;
 use system_tables::system::{group0_history, raft_snapshot_config, tablets};
 use system_tables::types::Disposition;
 
+use crate::conversion::{Conversion, ConversionStage};
 use crate::feature::ClusterFeature;
 use crate::restore_marker::RestoreMarker;
 use crate::system_cache::SystemTableCache;
@@ -328,6 +329,47 @@ impl ClusterState {
             .tables()
             .into_iter()
             .any(|table| self.system_cache.has_rows(table))
+    }
+
+    /// The conversion of a table, or of the base table of a view, an index or a CDC log. One that was cancelled does not count.
+    #[must_use]
+    pub fn conversion(&self, table: TableId) -> Option<&Conversion> {
+        let table = self.schema.table_by_id(table)?;
+        let base = table.view.as_ref().map(|view| view.base);
+        let base = (self.schema).table_by_id(base.or(table.cdc_base).unwrap_or(table.id))?;
+        let conversion = self.tablets.get(base.id)?.conversion()?;
+        (conversion.has_ended() != base.is_converting()).then_some(conversion)
+    }
+
+    /// Whether the replicas of a table refuse every write that neither a repair nor a Raft log brings.
+    #[must_use]
+    pub fn is_frozen(&self, table: &Table) -> bool {
+        self.conversion(table.id)
+            .is_some_and(|conversion| match conversion.stage {
+                ConversionStage::Frozen => table.view.is_none(),
+                ConversionStage::ViewsFrozen => !table.is_index(),
+                ConversionStage::Done => true,
+                ConversionStage::Repairing
+                | ConversionStage::Draining
+                | ConversionStage::Failed => false,
+            })
+    }
+
+    /// A table and its materialized views, whose tablets all get Raft groups when it is converted.
+    pub fn converted_with<'s>(
+        &'s self,
+        table: &'s Arc<Table>,
+    ) -> impl Iterator<Item = &'s Arc<Table>> {
+        let views = self.schema.views_of(table).filter(|view| !view.is_index());
+        [table].into_iter().chain(views)
+    }
+
+    /// How many tablets those have.
+    #[must_use]
+    pub fn tablets_to_convert(&self, table: &Arc<Table>) -> usize {
+        let maps = self.converted_with(table);
+        let maps = maps.filter_map(|table| self.tablets.get(table.id));
+        maps.map(|map| map.tablets().len()).sum()
     }
 }
 

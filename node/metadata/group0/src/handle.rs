@@ -18,13 +18,14 @@ use node_topology::{
 use system_tables::system;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::changes::conversion::ConversionStep;
 use crate::error::{Group0Error, RaftTimeout, StopCause};
 use crate::options::ChangeTimeouts;
 use crate::recovery::{MemberReport, RecoveryError, RecoveryStep, UpgradeState};
 use crate::replication_warnings::unfinished_warning;
 use crate::reports::Reports;
-use crate::request::{Author, ChangeKind, ChangeOutcome, MigrationStep, SchemaBatch};
+use crate::request::{
+    Author, ChangeKind, ChangeOutcome, ConversionStep, MigrationStep, SchemaBatch,
+};
 use crate::rows::history;
 
 /// Changes that may wait. Beyond this, callers wait within their own deadline.

@@ -78,7 +78,6 @@ mod versions;
 #[cfg(test)]
 mod tests;
 
-pub use changes::conversion::ConversionStep;
 pub use changes::{BatchPreview, preview_import, preview_schema_change, sets_replication};
 pub use command::CommandError;
 pub use discovery::{Discovery, DiscoveryOutcome, InitState, SeedStatus};
@@ -95,7 +94,9 @@ pub use membership::{
 pub use node_topology::{Force, HealingChange, NodeOperation, ReplicaLoss, TabletMove};
 pub use options::{ChangeTimeouts, Group0Options, LogRetention, RelayOptions};
 pub use reports::{DeliveryStatus, HealingStatus, Reports};
-pub use request::{Author, BatchStatement, ChangeOutcome, MigrationStep, SchemaBatch};
+pub use request::{
+    Author, BatchStatement, ChangeOutcome, ConversionStep, MigrationStep, SchemaBatch,
+};
 pub use retention::{Retention, is_partial_snapshot};
 pub use rows::raft::committed_terms;
 pub use start::{new_host_id, start};

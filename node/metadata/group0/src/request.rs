@@ -10,13 +10,14 @@ use cql_schema::{Change, Schema, SchemaChange, SchemaError};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{Access, AccessChange, GuardrailCounters, Guardrails, Login};
 use node_cluster::backups::BackupChange;
-use node_cluster::{BuiltTokens, IncompleteChange, ProfileChange, RepairRecord};
+use node_cluster::{
+    BuiltTokens, ClusterState, ConversionStage, IncompleteChange, ProfileChange, RepairRecord,
+};
 use node_topology::{
     Action, HealingChange, JoinRequest, NodeOperation, TabletMove, TabletRecovery, TabletStep,
     TopologyStep,
 };
 
-use crate::changes::conversion::ConversionStep;
 use crate::recovery::markers::UpgradeState;
 use crate::versions::Versions;
 
@@ -180,4 +181,31 @@ pub struct ChangeOutcome {
     pub(crate) is_partial: bool,
     /// The tables whose writes must all be captured before the response is sent.
     pub(crate) captured: Vec<TableId>,
+}
+
+/// A step of the conversion of a table. Each has no effect unless the conversion is in the stage that precedes it.
+#[derive(Debug, Clone)]
+pub enum ConversionStep {
+    /// Reports the progress of the repairs, and ends any attempt.
+    Repair {
+        /// How many tablets have been repaired.
+        tablets_done: u32,
+        /// What it waits for.
+        reason: Option<String>,
+    },
+    /// Takes the attempt with this ID to a stage that holds the writes.
+    Hold(i64, ConversionStage),
+    /// Gives the tablets Raft groups.
+    Finish {
+        /// The attempt that has made the replicas equal.
+        attempt: i64,
+        /// The state in which that began.
+        since: Arc<ClusterState>,
+        /// No replica has a later write time.
+        last_time: WriteTime,
+    },
+    /// Gives the conversion up, and records why.
+    Fail(String),
+    /// Forgets a conversion that was cancelled.
+    Forget,
 }

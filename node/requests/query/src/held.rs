@@ -6,12 +6,9 @@ use std::time::Duration;
 
 use cql_protocol::{ErrorBody, ErrorKind};
 use cql_types::TableId;
-use futures_util::FutureExt as _;
 use node_cluster::{ClusterState, Conversion};
 use node_coordinator::Coordinator;
 use node_env::Deadline;
-
-use crate::exec::Outcome;
 
 /// How long a request waits. Its client then does better with another node, because this one may be cut off.
 /// The Java driver gives up after 2 s.
@@ -55,20 +52,4 @@ pub(crate) async fn await_release(coordinator: &Coordinator) {
     let _still_held = Deadline::after(WAIT_MAX)
         .run(coordinator.await_state(have_ended))
         .await;
-}
-
-/// Lets the hold of a conversion wait for a write that takes several steps, so that it does not fail halfway.
-#[inline]
-pub(crate) fn awaited(
-    coordinator: &Coordinator,
-    state: &ClusterState,
-    outcome: Outcome,
-) -> Outcome {
-    match outcome {
-        Outcome::Later(response) if state.tablets.has_conversions() => {
-            let version = coordinator.local_shards().replica().hold_version();
-            Outcome::Later(Box::pin(response.inspect(move |_| drop(version))))
-        }
-        Outcome::Later(_) | Outcome::Ready(_) | Outcome::Sent(..) | Outcome::InFlight(_) => outcome,
-    }
 }

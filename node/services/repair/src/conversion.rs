@@ -3,15 +3,12 @@
 //! ```text
 //! leader of group 0   coordinator: obstacles ─► rounds, until one is short ─► attempt: hold, repair, found the groups
 //!                         │ verb `repair`
-//! shard 0 of each node  member ─► survey of its replicas; repair of its share of the tablets
+//! shard 0 of each node  conversion_member ─► survey of its replicas; repair of its share of the tablets
 //! ```
 
 mod attempt;
 mod coordinator;
-mod member;
 mod obstacles;
-mod rounds;
-mod survey;
 
 use std::collections::BTreeSet;
 
@@ -21,7 +18,6 @@ use tokio::sync::Semaphore;
 
 pub(crate) use attempt::{BEFORE_FINISH, BEFORE_HOLD};
 use coordinator::Coordinator;
-pub(crate) use member::Conversions;
 
 use crate::participant::Participant;
 

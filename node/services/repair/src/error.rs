@@ -116,3 +116,8 @@ impl RepairError {
         }
     }
 }
+
+/// Encodes the response to a step that has succeeded.
+pub(crate) fn respond(value: impl Serialize) -> Vec<u8> {
+    node_rpc::body::to_bytes(&Ok::<_, NodeError>(value))
+}

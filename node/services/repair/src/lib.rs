@@ -21,6 +21,7 @@ mod client;
 mod compare;
 mod context;
 mod conversion;
+mod conversion_member;
 mod damage;
 mod error;
 mod exchange;

@@ -10,14 +10,13 @@ use cql_types::{HostId, TableId, Token, Uuid};
 use node_cluster::ClusterFeature;
 use node_env::Deadline;
 use node_rpc::body;
-use serde::Serialize;
 use serde_bytes::ByteBuf;
 use tokio::sync::Notify;
 
 use crate::claims::{Claim, RunningStep};
 use crate::context::RepairContext;
-use crate::conversion::Conversions;
-use crate::error::NodeError;
+use crate::conversion_member::Conversions;
+use crate::error::{NodeError, respond};
 use crate::local_session::LocalSession;
 use crate::message::{Mark, OnlyCopies, Open, Opened, Request, Step, Tokens, encode_hashes};
 use crate::relay::Relay;
@@ -37,10 +36,6 @@ pub(crate) struct Participant {
     sessions: RefCell<BTreeMap<u64, Rc<LocalSession>>>,
     has_sessions: Notify,
     pub(crate) conversions: Conversions,
-}
-
-pub(crate) fn respond(value: impl Serialize) -> Vec<u8> {
-    body::to_bytes(&Ok::<_, NodeError>(value))
 }
 
 impl Participant {

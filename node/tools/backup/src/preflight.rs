@@ -223,12 +223,7 @@ impl Plan {
             self.merged.push(name.clone());
             "merge into a table that has data; newer writes and deletions win, but rows that were truncated, or whose tombstones are purged, return"
         } else {
-            let remedy = if saved.has_counters() {
-                "counters cannot be merged, so pass --replace to discard its rows, --as to restore a copy, or --except to leave it out"
-            } else {
-                "pass --missing-rows to write back the rows that were deleted since the time of --at, --replace to discard its rows, \
-                 --as to restore a copy, --merge to add to it, or --except to leave it out"
-            };
+            let remedy = remedy_for_rows(saved);
             return Err(format!("{name} has rows or tombstones; {remedy}"));
         };
         self.actions.push(format!("{name}: {action}"));
@@ -471,6 +466,15 @@ fn absent_replicas(cluster: &Cluster<'_>, table: &SavedTable) -> Result<Option<S
             Vec::from_iter(nodes).join(", ")
         )
     }))
+}
+
+fn remedy_for_rows(saved: &SavedTable) -> &'static str {
+    if saved.has_counters() {
+        "counters cannot be merged, so pass --replace to discard its rows, --as to restore a copy, or --except to leave it out"
+    } else {
+        "pass --missing-rows to write back the rows that were deleted since the time of --at, --replace to discard its rows, \
+         --as to restore a copy, --merge to add to it, or --except to leave it out"
+    }
 }
 
 #[cfg(test)]

@@ -23,79 +23,74 @@ const VIEW: &str = "CREATE MATERIALIZED VIEW k.by_v AS SELECT * FROM k.t WHERE v
 const BEFORE_HOLD: &str = "conversion_before_hold";
 const BEFORE_FINISH: &str = "conversion_before_finish";
 
-impl Member {
-    fn is_converted(&self) -> bool {
-        self.state()
-            .schema
-            .table("k", "t")
-            .unwrap()
-            .is_strongly_consistent
-    }
+fn is_converted(member: &Member) -> bool {
+    member
+        .state()
+        .schema
+        .table("k", "t")
+        .unwrap()
+        .is_strongly_consistent
+}
 
-    async fn cells(&self, select: &str) -> Vec<Vec<Option<Vec<u8>>>> {
-        let mut client = self.node.connect(0).await.unwrap();
-        client.query(select).await.unwrap().cells()
-    }
+async fn cells(member: &Member, select: &str) -> Vec<Vec<Option<Vec<u8>>>> {
+    let mut client = member.node.connect(0).await.unwrap();
+    client.query(select).await.unwrap().cells()
+}
 
-    /// The state of the conversion and its reason.
-    async fn conversion(&self) -> String {
-        let rows = self
-            .cells("SELECT state, reason FROM system.table_conversions")
-            .await;
-        let texts = rows
-            .into_iter()
-            .flatten()
-            .flatten()
-            .map(|cell| String::from_utf8(cell).unwrap());
-        Vec::from_iter(texts).join(": ")
-    }
+/// The state of the conversion and its reason.
+async fn conversion(member: &Member) -> String {
+    let rows = cells(member, "SELECT state, reason FROM system.table_conversions").await;
+    let texts = rows
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|cell| String::from_utf8(cell).unwrap());
+    Vec::from_iter(texts).join(": ")
+}
 
-    /// What it stores of the partitions 0 to 3, with write times, expiry and tombstones.
-    async fn stored_rows(&self) -> Vec<Vec<Option<Vec<u8>>>> {
-        let select = |key| {
-            format!(
-                "SELECT mutation_fragment_kind, metadata, value FROM MUTATION_FRAGMENTS(k.t) WHERE p = {key}"
-            )
-        };
-        self.flush().await;
-        let mut rows = Vec::new();
-        for key in 0..4 {
-            rows.extend(self.cells(&select(key)).await);
-        }
-        rows
+/// What it stores of the partitions 0 to 3, with write times, expiry and tombstones.
+async fn stored_rows(member: &Member) -> Vec<Vec<Option<Vec<u8>>>> {
+    let select = |key| {
+        format!(
+            "SELECT mutation_fragment_kind, metadata, value FROM MUTATION_FRAGMENTS(k.t) WHERE p = {key}"
+        )
+    };
+    flush(member).await;
+    let mut rows = Vec::new();
+    for key in 0..4 {
+        rows.extend(cells(member, &select(key)).await);
     }
+    rows
+}
 
-    async fn flush(&self) {
-        for shard in &self.node.shared.requests {
-            shard.flush().await.unwrap();
-        }
+async fn flush(member: &Member) {
+    for shard in &member.node.shared.requests {
+        shard.flush().await.unwrap();
     }
 }
 
-impl Cluster {
-    /// Begins the conversion, and returns the leader when it has reached a point.
-    async fn convert_until(&self, point: &str) -> &Member {
-        let leader = self.node(self.leader().await);
-        leader.inject(point, HOLD);
-        tokio::select! {
-            biased;
-            () = leader.hit(point) => {}
-            _ = async { (leader.warnings(CONVERT).await, std::future::pending::<()>().await) } => {}
-        }
-        leader
+/// Begins the conversion, and returns the leader when it has reached a point.
+async fn convert_until<'c>(cluster: &'c Cluster, point: &str) -> &'c Member {
+    let leader = cluster.node(cluster.leader().await);
+    leader.inject(point, HOLD);
+    tokio::select! {
+        biased;
+        () = leader.hit(point) => {}
+        _ = async { (leader.warnings(CONVERT).await, std::future::pending::<()>().await) } => {}
     }
+    leader
+}
 
-    async fn await_conversion(&self) {
-        until("the table is converted", || {
-            self.members.iter().all(Member::is_converted)
-        })
-        .await;
-    }
+async fn await_conversion(cluster: &Cluster) {
+    until("the table is converted", || {
+        cluster.members.iter().all(is_converted)
+    })
+    .await;
+}
 
-    fn release(&self, point: &str) {
-        for member in &self.members {
-            member.node.shared.env.injections.disable(point).unwrap();
-        }
+fn release(cluster: &Cluster, point: &str) {
+    for member in &cluster.members {
+        member.node.shared.env.injections.disable(point).unwrap();
     }
 }
 
@@ -119,15 +114,13 @@ fn replicas_get_all_rows_and_tombstones_with_their_times(
         }
         let first = cluster.node(1);
         assert_eq!(first.warnings(CONVERT).await.lines().count(), 1);
-        assert_eq!(first.conversion().await, "done");
+        assert_eq!(conversion(first).await, "done");
         for member in &cluster.members {
-            assert!(member.is_converted());
+            assert!(is_converted(member));
             let mut keys = all_keys();
             keys.remove(2);
             assert_eq!(member.keys("k.t").await, keys);
-            let time = member
-                .cells("SELECT writetime(v) FROM k.t WHERE p = 0")
-                .await;
+            let time = cells(member, "SELECT writetime(v) FROM k.t WHERE p = 0").await;
             assert_eq!(time, [[Some(1234_i64.to_be_bytes().to_vec())]]);
             let ttl = member.run(One, "SELECT ttl(v) FROM k.t WHERE p = 1").await;
             assert!(matches!(ttl[..], [890..=900]), "{ttl:?}");
@@ -210,7 +203,7 @@ fn a_table_with_a_view_and_an_index_is_converted_under_load(
         let converting = async {
             sleep(SECOND).await;
             first.run(One, CONVERT).await;
-            cluster.await_conversion().await;
+            await_conversion(&cluster).await;
             sleep(SECOND).await;
             has_ended.set(true);
         };
@@ -250,7 +243,7 @@ fn counters_keep_their_totals() {
         for member in &cluster.members {
             member.run(One, ADD).await;
         }
-        let total = cluster.node(2).cells("SELECT n FROM k.t").await;
+        let total = cells(cluster.node(2), "SELECT n FROM k.t").await;
         assert_eq!(total, [[Some(6_i64.to_be_bytes().to_vec())]]);
     });
 }
@@ -265,9 +258,7 @@ fn it_names_the_node_that_it_waits_for_and_refuses_transactions_meanwhile() {
         let warnings = first.warnings(CONVERT).await;
         assert!(warnings.contains("127.0.0.3 is down"), "{warnings}");
         assert!(
-            cluster
-                .node(2)
-                .conversion()
+            conversion(cluster.node(2))
                 .await
                 .starts_with("waiting: 127.0.0.3 is down")
         );
@@ -282,7 +273,7 @@ fn it_names_the_node_that_it_waits_for_and_refuses_transactions_meanwhile() {
             );
         }
         cluster.start(3, machine).await;
-        cluster.await_conversion().await;
+        await_conversion(&cluster).await;
         cluster.assert_all_have(&all_keys()).await;
     });
 }
@@ -295,7 +286,7 @@ fn it_goes_on_after_crashes(
     run(1, async {
         let mut cluster = Cluster::new(3, 3, TABLE).await;
         cluster.fill(One).await;
-        let leader = cluster.convert_until(point).await.number;
+        let leader = convert_until(&cluster, point).await.number;
         let mut machines = Vec::new();
         for number in (1..=3).filter(|number| kills_all || *number == leader) {
             machines.push((number, cluster.kill(number).await));
@@ -309,7 +300,7 @@ fn it_goes_on_after_crashes(
             .into_iter()
             .map(|(number, machine)| Member::start(number, machine));
         cluster.members.extend(join_all(starting).await);
-        cluster.await_conversion().await;
+        await_conversion(&cluster).await;
         sleep(5 * SECOND).await;
         cluster.assert_all_have(&all_keys()).await;
     });
@@ -336,20 +327,20 @@ fn it_can_be_cancelled_and_begun_again(#[values(BEFORE_HOLD, BEFORE_FINISH)] poi
     run(1, async {
         let cluster = Cluster::new(3, 3, TABLE).await;
         cluster.node(1).run(One, "CREATE INDEX ON k.t (v)").await;
-        let leader = cluster.convert_until(point).await;
+        let leader = convert_until(&cluster, point).await;
         leader
             .run(One, "ALTER TABLE k.t WITH transactional_mode = 'off'")
             .await;
         leader
             .run(All, "UPDATE k.t USING TIMESTAMP 5 SET v = 7 WHERE p = 3")
             .await;
-        cluster.release(point);
+        release(&cluster, point);
         sleep(5 * SECOND).await;
-        assert!(!leader.is_converted() && !leader.state().tablets.has_conversions());
-        assert_eq!(leader.conversion().await, "");
+        assert!(!is_converted(leader) && !leader.state().tablets.has_conversions());
+        assert_eq!(conversion(leader).await, "");
         let warnings = leader.warnings(CONVERT).await;
         assert!(warnings.contains("USING TIMESTAMP"), "{warnings}");
-        cluster.await_conversion().await;
+        await_conversion(&cluster).await;
         assert_eq!(leader.run(One, "SELECT p FROM k.t WHERE v = 7").await, [3]);
     });
 }
@@ -376,9 +367,9 @@ fn a_write_time_in_the_future_is_refused(
         let write = write.replace("{}", &tomorrow.to_string());
         cluster.set_hint_window(0);
         if is_late {
-            cluster.convert_until(BEFORE_HOLD).await;
+            convert_until(&cluster, BEFORE_HOLD).await;
             member.run_alone(&[&write]).await;
-            cluster.release(BEFORE_HOLD);
+            release(&cluster, BEFORE_HOLD);
             sleep(SECOND).await;
         } else {
             member.run_alone(&[&write]).await;
@@ -392,8 +383,7 @@ fn a_write_time_in_the_future_is_refused(
             );
         }
         assert!(
-            member
-                .conversion()
+            conversion(member)
                 .await
                 .starts_with("failed: 127.0.0.2 has a write time")
         );
@@ -418,18 +408,18 @@ fn a_write_time_in_the_future_is_refused(
 fn a_node_that_misses_the_end_serves_no_stale_read() {
     run(1, async {
         let cluster = Cluster::new(3, 3, TABLE).await;
-        let leader = cluster.convert_until(BEFORE_FINISH).await;
+        let leader = convert_until(&cluster, BEFORE_FINISH).await;
         let behind = cluster.node(1 + leader.number % 3);
         behind.inject("rpc_receive_group0", Action::Fail);
-        cluster.release(BEFORE_FINISH);
-        until("the leader has converted it", || leader.is_converted()).await;
+        release(&cluster, BEFORE_FINISH);
+        until("the leader has converted it", || is_converted(leader)).await;
         leader
             .run(One, "INSERT INTO k.t (p) VALUES (0) USING TIMEOUT 30s")
             .await;
         let error = behind.request(One, "SELECT p FROM k.t").await.unwrap_err();
         assert_eq!(error.code(), Some(ErrorCode::Overloaded));
         behind.end_injections();
-        cluster.await_conversion().await;
+        await_conversion(&cluster).await;
         assert_eq!(behind.keys("k.t").await, [0]);
     });
 }
@@ -445,8 +435,7 @@ fn it_waits_for_hints_and_for_the_checks_of_views() {
         member.run(One, CONVERT).await;
         sleep(10 * SECOND).await;
         assert!(
-            member
-                .conversion()
+            conversion(member)
                 .await
                 .starts_with("waiting: 127.0.0.2 has hints")
         );
@@ -454,7 +443,7 @@ fn it_waits_for_hints_and_for_the_checks_of_views() {
         let losses = &member.node.shards[0].replica.view_backlog().losses;
         losses.note(None, node_replica::LossCause::TooLarge);
         sleep(SECOND).await;
-        cluster.release("rpc_send_hints");
+        release(&cluster, "rpc_send_hints");
         let reason = || {
             let state = member.state();
             let id = state.schema.table("k", "t").unwrap().id;
@@ -469,8 +458,8 @@ fn it_waits_for_hints_and_for_the_checks_of_views() {
             reason().contains("check a view")
         })
         .await;
-        cluster.release("view_check_compare");
-        cluster.await_conversion().await;
+        release(&cluster, "view_check_compare");
+        await_conversion(&cluster).await;
     });
 }
 

@@ -10,37 +10,11 @@ use system_tables::system::tablets;
 use system_tables::{Change, Group0};
 
 use crate::error::Group0Error;
+use crate::request::ConversionStep;
 use crate::rows::operations::{fenced_version, next_version};
 use crate::rows::raft_groups::merged_rows;
 use crate::rows::tablets::rows_for_each;
 use crate::state_id::write_time;
-
-/// A step of the conversion of a table. Each has no effect unless the conversion is in the stage that precedes it.
-#[derive(Debug, Clone)]
-pub enum ConversionStep {
-    /// Reports the progress of the repairs, and ends any attempt.
-    Repair {
-        /// See [`Conversion::tablets_done`].
-        tablets_done: u32,
-        /// What it waits for.
-        reason: Option<String>,
-    },
-    /// Takes the attempt with this ID to a stage that holds the writes.
-    Hold(i64, ConversionStage),
-    /// Gives the tablets Raft groups.
-    Finish {
-        /// The attempt that has made the replicas equal.
-        attempt: i64,
-        /// The state in which that began.
-        since: Arc<ClusterState>,
-        /// No replica has a later write time.
-        last_time: WriteTime,
-    },
-    /// Gives the conversion up, and records why.
-    Fail(String),
-    /// Forgets a conversion that was cancelled.
-    Forget,
-}
 
 /// The rows of a step, and its change of the schema if it has one.
 pub(super) fn conversion_rows(

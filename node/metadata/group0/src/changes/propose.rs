@@ -28,7 +28,7 @@ use super::backups::backup_rows;
 use super::batch::propose_batch;
 use super::budget::{Budget, left_for_tablets};
 use super::capture::captured_table;
-use super::conversion::{ConversionStep, conversion_rows};
+use super::conversion::conversion_rows;
 use super::draft::{Draft, Proposal};
 use super::migration::{self, check_not_copying};
 use super::renames::{check_name, check_renames};
@@ -40,7 +40,9 @@ use super::view_rebuilds::{Rebuilds, keep_index};
 use crate::command::{COMMAND_MAX, SpaceChange};
 use crate::error::Group0Error;
 use crate::features::require;
-use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest, MigrationStep};
+use crate::request::{
+    Author, ChangeKind, ChangeOutcome, ChangeRequest, ConversionStep, MigrationStep,
+};
 use crate::rows::cdc::{capture_fence_rows, new_log_rows};
 use crate::rows::healing::healing_rows;
 use crate::rows::join::{interrupted_join_rows, request_rows, step_rows};
@@ -806,6 +808,8 @@ fn truncation_rows(
 }
 
 /// Rejects a schema that some node of an older version could not load, or would ignore.
+///
+/// One thing: the table of the features and their uses.
 fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error> {
     let tables = || delta.tables.iter().filter_map(Diff::after);
     let keyspaces = || delta.keyspaces.iter().filter_map(Diff::after);

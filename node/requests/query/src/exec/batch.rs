@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{Mutation, MutationsByPartition};
-use cql_plan::{BatchContents, BindContext, ComputedValues, ConditionalBinder, Writes};
+use cql_plan::{BatchContents, BindContext, ComputedValues, ConditionalBinder, WritePlan, Writes};
 use cql_protocol::{
     Batch, BatchKind, BatchStatement, Consistency, ErrorBody, OwnedBatchStatements,
     StatementSource, WriteType,
@@ -35,7 +35,7 @@ use crate::response::Response;
 use crate::session::Session;
 use crate::statement::{Statement, StatementKind, WriteStatement};
 use crate::statement_cache::{RecentStatements, StatementCache};
-use crate::stats::{RequestClass, Use};
+use crate::stats::{Recorder, RequestClass, Use};
 use crate::values::MarkerValues;
 
 /// Statements that are bound in one time slice; some tenths of a millisecond.
@@ -290,11 +290,7 @@ impl BatchBinder {
             Some((_, literals)) => MarkerValues::Literals(literals),
             None => MarkerValues::new(&one.values, &statement.markers).map_err(failed)?,
         };
-        if plan.has_timestamp() {
-            self.writing
-                .recorder
-                .note_use(plan.table().id, Use::Timestamp);
-        }
+        note_timestamp(recorder, plan);
         if plan.table().is_strongly_consistent && self.client_time.take().is_some() {
             self.writing.reply.warnings.push(IGNORED_NOW.to_owned());
         }
@@ -442,5 +438,12 @@ impl BatchBinder {
             }
         }
         Ok(Some(gathered))
+    }
+}
+
+#[inline]
+fn note_timestamp(recorder: &Recorder, plan: &WritePlan) {
+    if plan.has_timestamp() {
+        recorder.note_use(plan.table().id, Use::Timestamp);
     }
 }

@@ -15,13 +15,12 @@ use cql_types::{CqlType, Uuid};
 use node_coordinator::{CasError, CasOptions, CasOutcome, LogPosition, TransactionOptions};
 
 use super::conditional_batch;
-use super::outcome::Outcome;
+use super::outcome::{Outcome, awaited_by_conversions};
 use super::read_reply::{Sink, finish};
 use super::write::WriteExecution;
 use super::write_reply::WriteReply;
 use crate::counters::RequestCounters;
 use crate::failure;
-use crate::held;
 use crate::response::{RequestKind, Response, SyncWait};
 use crate::routing::Routing;
 use crate::statement::result_metadata;
@@ -161,7 +160,7 @@ pub(super) fn run(
                 let sync = reply.write(result, LogPosition::NONE, &mut bytes);
                 Response::new(bytes, sync)
             }));
-            Ok(held::awaited(&coordinator, &state, deciding))
+            Ok(awaited_by_conversions(&coordinator, &state, deciding))
         }
         Err(error) => Err(reply.error(&error)),
     }

@@ -6,7 +6,8 @@ use std::rc::Rc;
 
 use cql_protocol::ErrorBody;
 use futures_util::FutureExt as _;
-use node_coordinator::{Mailbox, ReadCompletion, RequestId, WriteCompletion};
+use node_cluster::ClusterState;
+use node_coordinator::{Coordinator, Mailbox, ReadCompletion, RequestId, WriteCompletion};
 use node_env::Deadline;
 
 use crate::exec::read_reply::RowsReply;
@@ -76,5 +77,21 @@ impl Outcome {
         Self::Later(Box::pin(response.map(move |response| {
             response.unwrap_or_else(|error| Response::error(&responder, &error, SyncWait::NONE))
         })))
+    }
+}
+
+/// Lets the hold of a conversion wait for a write that takes several steps, so that it does not fail halfway.
+#[inline]
+pub(super) fn awaited_by_conversions(
+    coordinator: &Coordinator,
+    state: &ClusterState,
+    outcome: Outcome,
+) -> Outcome {
+    match outcome {
+        Outcome::Later(response) if state.tablets.has_conversions() => {
+            let version = coordinator.local_shards().replica().hold_version();
+            Outcome::Later(Box::pin(response.inspect(move |_| drop(version))))
+        }
+        Outcome::Later(_) | Outcome::Ready(_) | Outcome::Sent(..) | Outcome::InFlight(_) => outcome,
     }
 }

@@ -25,11 +25,10 @@ use crate::clients::Clients;
 use crate::exec::batch_limits::check_batch;
 use crate::exec::execution::Execution;
 use crate::exec::expiry::IGNORED_NOW;
-use crate::exec::outcome::Outcome;
+use crate::exec::outcome::{Outcome, awaited_by_conversions};
 use crate::exec::read::read_level;
 use crate::exec::write_reply::WriteReply;
 use crate::failure;
-use crate::held;
 use crate::limits::QueryLimits;
 use crate::response::{RequestKind, Response, SyncWait};
 use crate::routing::Routing;
@@ -164,7 +163,7 @@ impl WriteExecution {
             }
             self.read_and_write(mutations, drafts).await
         }));
-        Ok(held::awaited(&coordinator, &state, writing))
+        Ok(awaited_by_conversions(&coordinator, &state, writing))
     }
 
     /// Writes a batch of many statements, which was gathered by partition.
@@ -437,7 +436,11 @@ impl WriteExecution {
         let writing = self.begin(mutations);
         if self.state.tablets.has_conversions() {
             let outcome = self.reply.reply_with(writing, out)?;
-            return Ok(held::awaited(&self.coordinator, &self.state, outcome));
+            return Ok(awaited_by_conversions(
+                &self.coordinator,
+                &self.state,
+                outcome,
+            ));
         }
         self.reply.reply_with(writing, out)
     }

@@ -8,7 +8,10 @@ use tokio::time::sleep;
 
 use super::super::injected_bugs::{assert_needed, unbalanced};
 use super::super::{HOLD, SECOND, TABLE, begin_move};
-use super::{BEFORE_FINISH, BEFORE_HOLD, CONVERT, VIEW};
+use super::{
+    BEFORE_FINISH, BEFORE_HOLD, CONVERT, VIEW, await_conversion, convert_until, is_converted,
+    release, stored_rows,
+};
 
 const SELECT: &str = "SELECT p FROM k.t";
 
@@ -17,15 +20,15 @@ fn the_last_writes_reach_all_replicas() {
     assert_needed(node_repair::bugs::ConvertWithoutLastRepair, async |bugs| {
         let cluster = unbalanced(bugs, 3, 3, TABLE).await;
         cluster.set_hint_window(0);
-        cluster.convert_until(BEFORE_HOLD).await;
+        convert_until(&cluster, BEFORE_HOLD).await;
         let writes = [
             "INSERT INTO k.t (p) VALUES (0)",
             "DELETE FROM k.t WHERE p = 1",
         ];
         cluster.node(2).run_alone(&writes).await;
-        cluster.release(BEFORE_HOLD);
-        cluster.await_conversion().await;
-        let rows = join_all(cluster.members.iter().map(|member| member.stored_rows())).await;
+        release(&cluster, BEFORE_HOLD);
+        await_conversion(&cluster).await;
+        let rows = join_all(cluster.members.iter().map(|member| stored_rows(member))).await;
         rows.iter().all(|one| !one.is_empty() && *one == rows[0])
     });
 }
@@ -36,14 +39,14 @@ fn an_accepted_value_is_decided_first() {
         node_repair::bugs::ConvertWithUndecidedValues,
         async |bugs| {
             let cluster = unbalanced(bugs, 2, 2, TABLE).await;
-            cluster.convert_until(BEFORE_HOLD).await;
+            convert_until(&cluster, BEFORE_HOLD).await;
             let (proposer, other) = (cluster.node(1), cluster.node(2));
             other.inject("rpc_receive_paxos_propose", Action::Fail);
             let insert = "INSERT INTO k.t (p) VALUES (1) IF NOT EXISTS";
             proposer.request(One, insert).await.unwrap_err();
-            cluster.release("rpc_receive_paxos_propose");
-            cluster.release(BEFORE_HOLD);
-            cluster.await_conversion().await;
+            release(&cluster, "rpc_receive_paxos_propose");
+            release(&cluster, BEFORE_HOLD);
+            await_conversion(&cluster).await;
             proposer.run(All, SELECT).await == [1]
         },
     );
@@ -53,16 +56,16 @@ fn an_accepted_value_is_decided_first() {
 fn a_write_at_any_is_delivered_first() {
     assert_needed(node_repair::bugs::ConvertWithOnlyCopies, async |bugs| {
         let cluster = unbalanced(bugs, 3, 2, TABLE).await;
-        cluster.convert_until(BEFORE_HOLD).await;
+        convert_until(&cluster, BEFORE_HOLD).await;
         let holder = cluster.replicas(0).1[0];
         cluster.stop_hints();
         holder.inject("rpc_send_write", Action::Fail);
         holder.run(Any, "INSERT INTO k.t (p) VALUES (0)").await;
-        cluster.release("rpc_send_write");
-        cluster.release(BEFORE_HOLD);
+        release(&cluster, "rpc_send_write");
+        release(&cluster, BEFORE_HOLD);
         sleep(3 * SECOND).await;
-        cluster.release("rpc_send_hints");
-        cluster.await_conversion().await;
+        release(&cluster, "rpc_send_hints");
+        await_conversion(&cluster).await;
         sleep(3 * SECOND).await;
         holder.run(All, SELECT).await == [0]
     });
@@ -72,14 +75,14 @@ fn a_write_at_any_is_delivered_first() {
 fn a_logged_batch_is_replayed_first() {
     assert_needed(node_repair::bugs::ConvertWithLoggedBatches, async |bugs| {
         let cluster = unbalanced(bugs, 3, 3, TABLE).await;
-        cluster.convert_until(BEFORE_HOLD).await;
+        convert_until(&cluster, BEFORE_HOLD).await;
         let member = cluster.node(1);
         member.inject("batch_logged", Action::Fail);
         let batch = "BEGIN BATCH INSERT INTO k.t (p) VALUES (0); INSERT INTO k.t (p) VALUES (1) APPLY BATCH";
         member.request(One, batch).await.unwrap_err();
-        cluster.release("batch_logged");
-        cluster.release(BEFORE_HOLD);
-        cluster.await_conversion().await;
+        release(&cluster, "batch_logged");
+        release(&cluster, BEFORE_HOLD);
+        await_conversion(&cluster).await;
         member.run(All, SELECT).await == [0, 1]
     });
 }
@@ -90,7 +93,7 @@ fn view_updates_are_delivered_first() {
         let cluster = unbalanced(bugs, 3, 1, TABLE).await;
         let member = cluster.node(1);
         member.run(One, VIEW).await;
-        cluster.convert_until(BEFORE_HOLD).await;
+        convert_until(&cluster, BEFORE_HOLD).await;
         for one in &cluster.members {
             one.inject("view_update_send", HOLD);
         }
@@ -103,10 +106,10 @@ fn view_updates_are_delivered_first() {
                 .await
         };
         join_all((0..8).map(insert)).await;
-        cluster.release(BEFORE_HOLD);
+        release(&cluster, BEFORE_HOLD);
         sleep(3 * SECOND).await;
-        cluster.release("view_update_send");
-        cluster.await_conversion().await;
+        release(&cluster, "view_update_send");
+        await_conversion(&cluster).await;
         member.keys("k.by_v").await == member.keys("k.t").await
     });
 }
@@ -129,7 +132,7 @@ fn a_group_begins_above_the_write_times_of_its_rows() {
 fn no_hint_arrives_past_the_raft_log() {
     assert_needed(node_replica::bugs::WriteToFrozenTable, async |bugs| {
         let cluster = unbalanced(bugs, 3, 2, TABLE).await;
-        cluster.convert_until(BEFORE_HOLD).await;
+        convert_until(&cluster, BEFORE_HOLD).await;
         let holder = cluster.replicas(0).1[0];
         cluster.stop_hints();
         holder.inject("rpc_send_write", Action::Fail);
@@ -137,10 +140,10 @@ fn no_hint_arrives_past_the_raft_log() {
             .request(One, "INSERT INTO k.t (p) VALUES (0)")
             .await
             .unwrap_err();
-        cluster.release("rpc_send_write");
-        cluster.release(BEFORE_HOLD);
-        cluster.await_conversion().await;
-        cluster.release("rpc_send_hints");
+        release(&cluster, "rpc_send_write");
+        release(&cluster, BEFORE_HOLD);
+        await_conversion(&cluster).await;
+        release(&cluster, "rpc_send_hints");
         sleep(5 * SECOND).await;
         assert_eq!(holder.own_rows("messina_hints").await, 0);
         holder.run(All, SELECT).await.is_empty()
@@ -151,12 +154,12 @@ fn no_hint_arrives_past_the_raft_log() {
 fn a_move_interrupts_an_attempt() {
     assert_needed(node_group0::bugs::ConvertChangedTablets, async |bugs| {
         let cluster = unbalanced(bugs, 3, 2, TABLE).await;
-        let leader = cluster.convert_until(BEFORE_FINISH).await;
+        let leader = convert_until(&cluster, BEFORE_FINISH).await;
         let (replicas, others) = cluster.replicas(0);
         others[0].inject("rpc_send_stream", HOLD);
         begin_move(0, replicas[0], others[0]).await;
-        cluster.release(BEFORE_FINISH);
+        release(&cluster, BEFORE_FINISH);
         sleep(SECOND / 2).await;
-        !leader.is_converted()
+        !is_converted(leader)
     });
 }

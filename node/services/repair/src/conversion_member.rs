@@ -1,5 +1,8 @@
 //! What each node does for the coordinator of a conversion.
 
+mod rounds;
+mod survey;
+
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,12 +17,11 @@ use node_env::{Deadline, NodeClock, injected_bug};
 use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use super::rounds::{Round, Rounds, Share, is_converting};
-use super::survey::{Findings, Surveys};
+use self::rounds::{Round, Rounds, Share, is_converting};
+use self::survey::{Findings, Surveys};
 use crate::context::RepairContext;
-use crate::error::NodeError;
+use crate::error::{NodeError, respond};
 use crate::message::{ConvertStep, Hold};
-use crate::participant::respond;
 use crate::tasks::{Order, Purpose};
 
 /// How long a step waits until this node knows what its coordinator knows.
@@ -73,7 +75,7 @@ fn ids<'t>(tables: impl Iterator<Item = &'t Arc<Table>>) -> Vec<TableId> {
 
 impl Conversions {
     /// Runs the rounds; never ends.
-    pub(super) async fn run(&self, node: &RepairContext) {
+    pub(crate) async fn run(&self, node: &RepairContext) {
         let (mut running, mut states) = (FuturesUnordered::new(), node.states.subscribe());
         loop {
             tokio::select! {
