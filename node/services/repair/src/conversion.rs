@@ -16,9 +16,8 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::Semaphore;
 
-pub(crate) use attempt::{BEFORE_FINISH, BEFORE_HOLD};
-use coordinator::Coordinator;
-
+pub(crate) use self::attempt::{BEFORE_FINISH, BEFORE_HOLD};
+use self::coordinator::Coordinator;
 use crate::participant::Participant;
 
 /// So many tables are repaired for their conversions at once. One that waits does not count.

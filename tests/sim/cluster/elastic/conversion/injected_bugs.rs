@@ -28,7 +28,7 @@ fn the_last_writes_reach_all_replicas() {
         cluster.node(2).run_alone(&writes).await;
         release(&cluster, BEFORE_HOLD);
         await_conversion(&cluster).await;
-        let rows = join_all(cluster.members.iter().map(|member| stored_rows(member))).await;
+        let rows = join_all(cluster.members.iter().map(stored_rows)).await;
         rows.iter().all(|one| !one.is_empty() && *one == rows[0])
     });
 }
