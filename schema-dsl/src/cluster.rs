@@ -68,6 +68,7 @@ pub(crate) fn synchronize(
             Action::Plan { check } => {
                 write!(console.out, "{plan}")?;
                 console.report(&sources, &refusals)?;
+                progress::warn_of_violations(connection, &wanted, &[], &server, console).await?;
                 let is_fine = plan.is_empty() || (!check && plan.is_possible());
                 Ok(if is_fine {
                     Outcome::Fine

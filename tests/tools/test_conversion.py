@@ -14,7 +14,7 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 from cassandra import ConsistencyLevel, InvalidRequest
-from cassandra.cluster import Cluster
+from cassandra.cluster import Cluster, NoHostAvailable
 from conftest import TIMEOUT
 
 REPLICATION = "replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': %d}"
@@ -38,7 +38,7 @@ def until(condition):
 
 @contextmanager
 def journalled_load(sessions, keyspace, names):
-    """Yields the IDs that are acknowledged. The only error allowed is that of a table which has got its next name."""
+    """Yields the IDs that are acknowledged. The only errors allowed are those of a long hold and of a former name."""
     journal, stop = [], threading.Event()
 
     def write(number):
@@ -51,6 +51,9 @@ def journalled_load(sessions, keyspace, names):
                         insert = session.prepare(f"INSERT INTO {keyspace}.{left[0]} (id, email) VALUES (?, ?){condition}")
                         insert.consistency_level = ConsistencyLevel.ONE
                     session.execute(insert, (key, f"user{key}"))
+                except NoHostAvailable as error:
+                    if "errors#conversion" not in str(error):
+                        raise
                 except InvalidRequest:
                     if len(left) == 1:
                         raise
@@ -138,6 +141,6 @@ def test_a_table_moves_in_and_gets_a_unique_index_and_a_new_name(request, start,
 
         def seen():
             tables = watcher.metadata.keyspaces[keyspace].tables
-            return {name: (list(one.indexes), sorted(one.extensions)) for name, one in tables.items()}
+            return {name: (list(one.indexes), one.extensions.get("transactional_mode")) for name, one in tables.items()}
 
-        until(lambda: seen() == {"customers": (["by_email"], ["transactional_mode"])})
+        until(lambda: seen() == {"customers": (["by_email"], b"full")})

@@ -3,6 +3,7 @@
 import signal
 
 import pytest
+from cassandra import InvalidRequest
 from cassandra.query import SimpleStatement
 
 OPTIONS = "cdc = {'enabled': true} AND transactional_mode = 'full' AND tablets = {'min_tablet_count': 1}"
@@ -35,7 +36,7 @@ def test_a_paged_read_does_not_go_on_in_a_table_that_has_taken_the_name(cql, ses
     state = session.execute(select("a")).paging_state
     cql("ALTER TABLE $a RENAME TO archive", "CREATE TABLE $a (p int PRIMARY KEY)")
     assert len(session.execute(select("archive"), paging_state=state).current_rows) == 1
-    with pytest.raises(Exception, match="a table that was renamed"):
+    with pytest.raises(InvalidRequest, match="a table that was renamed"):
         session.execute(select("a"), paging_state=state)
 
 

@@ -319,10 +319,14 @@ def test_rows_that_violate_a_new_unique_index_are_named(project):
     for key in [1, 2]:
         project.cql(f"INSERT INTO KS.t (id, v) VALUES ({key}, 7)")
     declare(project, table % "index by_v on v unique; ")
-    assert f"the build of {project.keyspace}.by_v has stopped" in project.run("apply", status=2)
-    again = project.start("apply", project.file)
-    assert "has stopped" in again.communicate(timeout=TIMEOUT)[1]
-    assert again.returncode == 0
+    first = project.start("apply", project.file)
+    output, problems = first.communicate(timeout=TIMEOUT)
+    assert f"the build of {project.keyspace}.by_v has stopped" in problems
+    assert first.returncode == 2 and "matches" not in output
+    for command in ["apply", "plan"]:
+        again = project.start(command, project.file)
+        assert "has stopped" in again.communicate(timeout=TIMEOUT)[1]
+        assert again.returncode == 0
 
 
 def test_a_table_is_converted_made_unique_and_renamed_in_two_runs(start, connect, binary, tmp_path):

@@ -139,6 +139,8 @@ impl<'a> Run<'a> {
         .await?;
         if first.is_empty() {
             write!(console.out, "{first}")?;
+        } else if outcome != Outcome::Fine {
+            writeln!(console.out, "-- {} executed.", self.count())?;
         } else {
             writeln!(
                 console.out,

@@ -85,15 +85,14 @@ pub(super) async fn follow(
     }
 }
 
-/// Follows the builds that a run has begun, and warns of earlier unique indexes that rows still violate.
-pub(super) async fn follow_builds(
+/// Warns of the unique indexes that rows violate, except for those among the `builds` of this run.
+pub(super) async fn warn_of_violations(
     connection: &Connection,
     wanted: &Schema,
     builds: &[Task],
     server: &Server,
-    limit: Option<Duration>,
     console: &mut Console<'_>,
-) -> Result<Outcome, Error> {
+) -> Result<(), Error> {
     let unique = wanted
         .indexes()
         .filter(|(_, index)| index.is_unique && server.product == Product::Messina);
@@ -113,6 +112,19 @@ pub(super) async fn follow_builds(
             )?;
         }
     }
+    Ok(())
+}
+
+/// Follows the builds that a run has begun, and warns of earlier unique indexes that rows still violate.
+pub(super) async fn follow_builds(
+    connection: &Connection,
+    wanted: &Schema,
+    builds: &[Task],
+    server: &Server,
+    limit: Option<Duration>,
+    console: &mut Console<'_>,
+) -> Result<Outcome, Error> {
+    warn_of_violations(connection, wanted, builds, server, console).await?;
     let end = match follow(connection, builds, limit.or(Some(BUILD_WAIT)), console).await {
         Err(Error::Unauthorized { cause, .. }) => {
             writeln!(

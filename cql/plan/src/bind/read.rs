@@ -212,10 +212,11 @@ impl ReadPlan {
                 Position::decode(state).map_err(|error| damaged(error.to_string()))?
             }
             Some(_) | None => {
-                return Err(damaged(
-                    "it belongs to another statement, or to a table that was renamed or dropped since"
-                        .to_owned(),
-                ));
+                // A rename is no fault of the client, and drivers close their connection after a protocol error.
+                return Err(PlanError::invalid(
+                    "Invalid value for the paging state: it belongs to another statement, or to a table that was renamed or dropped since",
+                )
+                .with_code(DiagnosticCode::Paging));
             }
         };
         let keys = self.table.partition_key().len();
