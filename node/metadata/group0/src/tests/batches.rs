@@ -20,6 +20,8 @@ use crate::request::{Author, BatchStatement, ChangeKind, SchemaBatch};
 use crate::state_machine::apply::spaces_of;
 
 const FEATURES: &[&str] = &[
+    "one",
+    ClusterFeature::FINALIZED.name(),
     ClusterFeature::AddedFields.name(),
     ClusterFeature::Annotations.name(),
     ClusterFeature::ChangeDataCapture.name(),

@@ -135,12 +135,16 @@ fn no_hint_arrives_past_the_raft_log() {
         convert_until(&cluster, BEFORE_HOLD).await;
         let holder = cluster.replicas(0).1[0];
         cluster.stop_hints();
-        holder.inject("rpc_send_write", Action::Fail);
+        for replica in cluster.replicas(0).0 {
+            replica.inject("rpc_receive_write", Action::Fail);
+        }
         holder
             .request(One, "INSERT INTO k.t (p) VALUES (0)")
             .await
             .unwrap_err();
-        release(&cluster, "rpc_send_write");
+        release(&cluster, "rpc_receive_write");
+        sleep(SECOND).await;
+        assert_eq!(holder.own_rows("messina_hints").await, 2);
         release(&cluster, BEFORE_HOLD);
         await_conversion(&cluster).await;
         release(&cluster, "rpc_send_hints");
@@ -159,7 +163,8 @@ fn a_move_interrupts_an_attempt() {
         others[0].inject("rpc_send_stream", HOLD);
         begin_move(0, replicas[0], others[0]).await;
         release(&cluster, BEFORE_FINISH);
-        sleep(SECOND / 2).await;
+        sleep(5 * SECOND).await;
+        eprintln!("DEBUG {}", super::conversion(leader).await);
         !is_converted(leader)
     });
 }
