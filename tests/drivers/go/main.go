@@ -4,6 +4,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -74,6 +75,9 @@ func renames(session *gocql.Session) {
 	// The driver gathers events before it acts on them.
 	eventually("the metadata has the rename", func() bool {
 		keyspace, err := session.KeyspaceMetadata("dialogue_go")
+		if errors.Is(err, gocql.ErrKeyspaceDoesNotExist) {
+			return false
+		}
 		must(err)
 		table := keyspace.Tables["latter"]
 		if table == nil || keyspace.Tables["former"] != nil {
@@ -91,6 +95,9 @@ func batchAndConversion(session *gocql.Session) {
 		"CREATE TABLE dialogue_go.two (id int PRIMARY KEY); APPLY BATCH").Exec())
 	eventually("the metadata has both tables", func() bool {
 		keyspace, err := session.KeyspaceMetadata("dialogue_go")
+		if errors.Is(err, gocql.ErrKeyspaceDoesNotExist) {
+			return false
+		}
 		must(err)
 		return keyspace.Tables["one"] != nil && keyspace.Tables["two"] != nil
 	})
