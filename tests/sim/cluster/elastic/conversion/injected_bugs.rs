@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use super::super::injected_bugs::{assert_needed, unbalanced};
 use super::super::{HOLD, SECOND, TABLE, begin_move};
 use super::{
-    BEFORE_FINISH, BEFORE_HOLD, CONVERT, VIEW, await_conversion, convert_until, is_converted,
+    BEFORE_FINISH, BEFORE_HOLD, CONVERT, VIEW, await_conversion, conversion, convert_until,
     release, stored_rows,
 };
 
@@ -135,14 +135,14 @@ fn no_hint_arrives_past_the_raft_log() {
         convert_until(&cluster, BEFORE_HOLD).await;
         let holder = cluster.replicas(0).1[0];
         cluster.stop_hints();
+        // The write times out, and never reaches a replica other than as a hint.
         for replica in cluster.replicas(0).0 {
-            replica.inject("rpc_receive_write", Action::Fail);
+            replica.inject("rpc_receive_write", HOLD);
         }
         holder
             .request(One, "INSERT INTO k.t (p) VALUES (0)")
             .await
             .unwrap_err();
-        release(&cluster, "rpc_receive_write");
         sleep(SECOND).await;
         assert_eq!(holder.own_rows("messina_hints").await, 2);
         release(&cluster, BEFORE_HOLD);
@@ -163,8 +163,10 @@ fn a_move_interrupts_an_attempt() {
         others[0].inject("rpc_send_stream", HOLD);
         begin_move(0, replicas[0], others[0]).await;
         release(&cluster, BEFORE_FINISH);
-        sleep(5 * SECOND).await;
-        eprintln!("DEBUG {}", super::conversion(leader).await);
-        !is_converted(leader)
+        sleep(SECOND / 2).await;
+        // Otherwise the rows of the Raft group would overwrite those of the transition.
+        conversion(leader)
+            .await
+            .contains("have changed during its last step")
     });
 }
