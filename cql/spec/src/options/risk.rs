@@ -172,5 +172,5 @@ pub(super) const TOMBSTONE_GC: &[Risk] = &[
 
 pub(super) const TRANSACTIONAL_MODE: &[Risk] = &[breaks(
     When::Leaves(defaults::TRANSACTIONAL_MODE),
-    "statements that strongly consistent tables lack fail, and only a restore leads back",
+    "writes with USING TIMESTAMP will fail, and the table cannot be converted back",
 )];
