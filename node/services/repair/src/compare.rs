@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use cql_types::{HostId, Token};
 use futures_util::future::join_all;
-use node_env::spawn::offload;
 use node_env::{InjectionPoint, Stopwatch};
 use node_storage::RepairChunk;
 use serde::de::DeserializeOwned;
@@ -17,7 +16,7 @@ use crate::client::SessionClient;
 use crate::error::RepairError;
 use crate::exchange::{Differences, Write};
 use crate::message::{
-    Cursor, Fold, Read, RelayedWrite, Selection, Source, Step, Summary, decode_hashes,
+    Cursor, Fold, Open, Read, RelayedWrite, Selection, Source, Step, Summary, decode_hashes,
     encode_hashes,
 };
 use crate::sketch::{self, CELL_BYTES, LAYERS_MAX, cell_count};
@@ -48,6 +47,7 @@ pub(crate) struct Comparison<'c> {
     fold: Option<Fold>,
     /// Whether only the first replica must get what it lacks.
     is_restore: bool,
+    is_urgent: bool,
     /// For each replica, the size of its difference in the last chunk that had one.
     expected: Vec<Cell<usize>>,
     last_deleted: Cell<Option<Token>>,
@@ -81,14 +81,15 @@ impl<'c> Comparison<'c> {
         hosts: &'c [HostId],
         together: impl Fn(HostId, HostId) -> bool,
         fold: Option<Fold>,
-        is_restore: bool,
+        open: &Open,
     ) -> Self {
         Self {
             client,
             hosts,
             groups: hosts.chunk_by(|a, b| together(*a, *b)).collect(),
             fold,
-            is_restore,
+            is_restore: open.restores,
+            is_urgent: open.is_urgent,
             last_deleted: Cell::new(None),
             expected: vec![Cell::new(0); hosts.len()],
         }
@@ -200,7 +201,7 @@ impl<'c> Comparison<'c> {
         if (ours.count, ours.digest) == (theirs.count, theirs.digest) {
             return Ok(BTreeSet::new());
         }
-        let spawn = &self.client.local.node.env.spawn;
+        let node = &self.client.local.node;
         let cells = expected
             .get()
             .max(ours.count.abs_diff(theirs.count))
@@ -223,8 +224,11 @@ impl<'c> Comparison<'c> {
                 .zip(more)
                 .for_each(|(sketch, more)| sketch.extend_from_slice(&more));
             let [a, b] = sketches.clone();
-            if let Some(found) =
-                offload(spawn, "decode a sketch", move || sketch::difference(&a, &b)).await?
+            if let Some(found) = node
+                .offload(self.is_urgent, "decode a sketch", move || {
+                    sketch::difference(&a, &b)
+                })
+                .await?
             {
                 expected.set(found.len());
                 return Ok(found);
@@ -237,7 +241,8 @@ impl<'c> Comparison<'c> {
                 &found ^ &decode_hashes(list).collect()
             })
         };
-        Ok(offload(spawn, "compare hashes", compare)
+        Ok(node
+            .offload(self.is_urgent, "compare hashes", compare)
             .await
             .inspect(|found| expected.set(found.len()))?)
     }
@@ -312,10 +317,14 @@ impl<'c> Comparison<'c> {
             "a replica is left out of the writes of a chunk"
         );
         let deleted = self.last_deleted.get();
-        let (writes, deleted) = offload(&env.spawn, "merge rows for repair", move || {
-            differences.into_writes(deleted)
-        })
-        .await??;
+        let (writes, deleted) = self
+            .client
+            .local
+            .node
+            .offload(self.is_urgent, "merge rows for repair", move || {
+                differences.into_writes(deleted)
+            })
+            .await??;
         self.last_deleted.set(deleted);
         if !writes.is_empty() {
             env.injections.pass(BEFORE_WRITE).await?;

@@ -7,12 +7,14 @@ use std::time::Duration;
 use cql_types::{HostId, length_u32};
 use node_cluster::ClusterState;
 use node_coordinator::{Coordinator, HintBacklog};
+use node_env::spawn::{OffloadError, offload};
 use node_env::{Env, Published, Throttle};
 use node_group0::Group0Handle;
 use node_liveness::Liveness;
 use node_replica::ShardHandle;
 use node_rpc::Peers;
 use node_storage::Storage;
+use tokio::sync::oneshot;
 
 use crate::message::Open;
 use crate::tasks::Repairs;
@@ -66,6 +68,22 @@ pub struct RepairContext {
 }
 
 impl RepairContext {
+    /// Runs a job off the shard. An urgent one runs beside the reads of clients, because nice threads starve on a busy machine.
+    pub(crate) async fn offload<T: Send + 'static>(
+        &self,
+        is_urgent: bool,
+        name: &'static str,
+        job: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, OffloadError> {
+        if !is_urgent {
+            return offload(&self.env.spawn, name, job).await;
+        }
+        let (sender, result) = oneshot::channel();
+        let job = Box::new(move || drop(sender.send(job())));
+        self.env.spawn.read_job(name, job)?;
+        result.await.map_err(|_| OffloadError::Panicked { name })
+    }
+
     pub(crate) fn is_up(&self, host: HostId) -> bool {
         self.liveness.is_up(&self.states.load().topology, host)
     }

@@ -261,7 +261,9 @@ impl LocalSession {
         if ranges.is_empty() {
             return Ok(Vec::new());
         }
-        self.marks.usable(&self.node, ranges).await
+        self.marks
+            .usable(&self.node, ranges, self.open.is_urgent)
+            .await
     }
 
     fn snapshot(&self) -> RepairSnapshot {
@@ -404,6 +406,9 @@ impl LocalSession {
         name: &'static str,
         step: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, OffloadError> {
+        if self.open.is_urgent {
+            return self.node.offload(true, name, step).await;
+        }
         let env = &self.node.env;
         let (output, work) = env.background.measure(&env.spawn, name, step).await?;
         self.cpu_time.update(|time| time + work);

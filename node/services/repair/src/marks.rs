@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use cql_types::Seconds;
 use node_env::injected_bug;
-use node_env::spawn::offload;
 use node_storage::{RepairChanges, RepairMark, SpaceRange};
 
 use crate::context::RepairContext;
@@ -85,6 +84,7 @@ impl SessionMarks {
         &self,
         node: &RepairContext,
         ranges: Vec<StoredTokens>,
+        is_urgent: bool,
     ) -> Result<Vec<Option<Mark>>, NodeError> {
         let with_changes =
             |(tokens, stored): StoredTokens| Some((self.changes_of(tokens)?, stored));
@@ -100,7 +100,9 @@ impl SessionMarks {
             });
             Vec::from_iter(usable)
         };
-        Ok(offload(&node.env.spawn, "estimate the changes of tablets", weigh).await?)
+        Ok(node
+            .offload(is_urgent, "estimate the changes of tablets", weigh)
+            .await?)
     }
 
     /// Marks a range that the session has compared on all replicas. What it has written must be flushed.

@@ -450,13 +450,7 @@ impl<'s> Session<'s> {
             has_relays && center.is_some() && center == other_data_center(state, other)
         };
         let (comparison, throttle, deadline) = (
-            Comparison::new(
-                &self.client,
-                &self.hosts,
-                share_relay,
-                fold,
-                self.request.restores,
-            ),
+            Comparison::new(&self.client, &self.hosts, share_relay, fold, &self.request),
             self.node.throttle(&self.request),
             Deadline::after(DURATION_MAX),
         );

@@ -193,17 +193,12 @@ impl Scan<'_> {
         &self,
         work: impl FnOnce() -> Result<T, NodeError> + Send + 'static,
     ) -> Result<T, NodeError> {
-        let env = &self.node.env;
-        let (output, cpu_time) = env
-            .background
-            .measure(&env.spawn, "survey a table", work)
-            .await?;
-        if let Some(pause) = self
-            .throttle
-            .map(|throttle| throttle.charge_weighted(cpu_time, Default::default()))
-        {
-            tokio::time::sleep(pause).await;
-        }
+        let (env, name) = (&self.node.env, "survey a table");
+        let Some(throttle) = self.throttle else {
+            return self.node.offload(true, name, work).await?;
+        };
+        let (output, cpu_time) = env.background.measure(&env.spawn, name, work).await?;
+        tokio::time::sleep(throttle.charge_weighted(cpu_time, Default::default())).await;
         output
     }
 
