@@ -154,13 +154,13 @@ SELECT column_name, type FROM system_schema.dropped_columns WHERE keyspace_name 
 # Counters, and a unique index.
 CREATE TABLE counts (p int PRIMARY KEY, n counter);
 -- created table $KS.counts
-UPDATE counts SET n = n + 2 WHERE p = 1;
+BEGIN COUNTER BATCH UPDATE counts SET n = n + 2 WHERE p = 1; APPLY BATCH;
 -- ok
 ALTER TABLE counts RENAME n TO hits;
 -- updated table $KS.counts
 ALTER TABLE counts RENAME TO visits;
 -- created table $KS.visits
-UPDATE visits SET hits = hits + 3 WHERE p = 1;
+BEGIN COUNTER BATCH UPDATE visits SET hits = hits + 3 WHERE p = 1; APPLY BATCH;
 -- ok
 SELECT * FROM visits;
 -- p int | hits counter
