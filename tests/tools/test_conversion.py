@@ -86,7 +86,7 @@ def test_a_table_is_converted_with_its_view_and_index(start, connect, backend):
     with start(3, backend=backend) as cluster, ExitStack() as stack:
         sessions = [stack.enter_context(connect(address_of(node))) for node in cluster.nodes]
         first = sessions[0]
-        first.execute(f"CREATE KEYSPACE k WITH {REPLICATION % 3}")
+        first.execute(f"CREATE KEYSPACE k WITH {REPLICATION % 3} AND tablets = {{'initial': 2}}")
         first.execute("CREATE TABLE k.users (id int PRIMARY KEY, email text) WITH cdc = true")
         first.execute("CREATE INDEX by_email ON k.users (email)")
         first.execute(
