@@ -140,7 +140,7 @@ fn wait_flag() -> Arg {
                     .long("wait")
                     .value_name("SECONDS")
                     .value_parser(value_parser!(u32))
-                    .help("How long to wait for conversions, moves and builds [default: 60 for builds, and for the others until they end or stall for an hour]")
+                    .help("How long to wait for conversions, moves and builds [default: 60 for builds that no step needs, and for the others until they end or stall for an hour]")
 }
 
 fn import_command() -> Command {

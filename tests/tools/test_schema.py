@@ -2,6 +2,7 @@
 
 import re
 import subprocess
+import time
 import uuid
 from contextlib import contextmanager
 from itertools import islice
@@ -275,7 +276,8 @@ def test_a_unique_index_comes_after_the_option_that_forbids_it(project):
     declare(project, table % (", default_ttl = 30d", ""))
     project.run("apply")
     declare(project, table % ("", "index by_email on email unique; "))
-    project.run("apply")
+    assert "DESTRUCTIVE: writes that give email a duplicate or a TTL fail" in project.run("apply", status=1)
+    project.run("apply", "--allow-destructive")
     assert project.run("plan") == NO_CHANGES
 
 
@@ -319,7 +321,7 @@ def test_rows_that_violate_a_new_unique_index_are_named(project):
     for key in [1, 2]:
         project.cql(f"INSERT INTO KS.t (id, v) VALUES ({key}, 7)")
     declare(project, table % "index by_v on v unique; ")
-    first = project.start("apply", project.file)
+    first = project.start("apply", "--allow-destructive", project.file)
     output, problems = first.communicate(timeout=TIMEOUT)
     assert f"the build of {project.keyspace}.by_v has stopped" in problems
     assert first.returncode == 2 and "matches" not in output
@@ -327,6 +329,30 @@ def test_rows_that_violate_a_new_unique_index_are_named(project):
         again = project.start(command, project.file)
         assert "has stopped" in again.communicate(timeout=TIMEOUT)[1]
         assert again.returncode == 0
+
+
+def test_a_unique_index_stays_until_its_successor_is_built(project):
+    table = "table KS.t {; options { transactional_mode = full }; partition id int; column v text?; index %s; }"
+    declare(project, table % "exact on v unique")
+    project.run("apply")
+    for key, value in enumerate(["ann", "ANN"]):
+        project.cql(f"INSERT INTO KS.t (id, v) VALUES ({key}, '{value}')")
+    declare(project, table % "folded on v unique { case_sensitive = false }")
+    assert "cannot be one schema change" in project.run("plan")
+    # The second run finds the new index in the schema, and must still keep the old one.
+    for _ in range(2):
+        assert f"{project.keyspace}.folded has stopped" in project.run("apply", "--allow-destructive", status=2)
+        assert "INDEX exact" in "".join(project.describe())
+    project.cql("DELETE FROM KS.t WHERE id = 1")
+    deadline = time.monotonic() + TIMEOUT
+    while not project.cql("SELECT * FROM system.\"IndexInfo\" WHERE table_name = 'KS' AND index_name = 'folded'"):
+        assert time.monotonic() < deadline
+        time.sleep(0.1)
+    project.run("apply", "--allow-destructive")
+    assert "INDEX exact" not in "".join(project.describe())
+    declare(project, table % "exact on v unique")
+    project.run("apply", "--allow-destructive")
+    assert project.run("plan") == NO_CHANGES
 
 
 def test_a_table_is_converted_made_unique_and_renamed_in_two_runs(start, connect, binary, tmp_path):

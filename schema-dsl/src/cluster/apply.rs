@@ -178,8 +178,13 @@ impl<'a> Run<'a> {
                 .iter()
                 .any(|own| own.statement == step.statement && own.is_destructive())
         };
+        // A unique index becomes a risk once its table exists, even if this run has created that.
+        let is_planned_create =
+            |step: &Step| step.statement.starts_with("CREATE ") && first.has(step);
         let is_allowed = |step: &Step| {
-            !step.is_destructive() || (is_covered(step) && !self.executed.contains(&step.statement))
+            !step.is_destructive()
+                || is_planned_create(step)
+                || (is_covered(step) && !self.executed.contains(&step.statement))
         };
         plan.is_possible()
             && plan
@@ -229,6 +234,10 @@ impl<'a> Run<'a> {
     /// Takes the steps until one fails, or is no longer needed.
     async fn execute(&mut self, plan: &Plan, console: &mut Console<'_>) -> Result<Attempt, Error> {
         for step in &plan.steps {
+            let steps = std::slice::from_ref(step);
+            if let Some(outcome) = self.await_builds(steps, console).await? {
+                return Ok(Attempt::Ended(outcome));
+            }
             if step.is_destructive()
                 && !self
                     .connection
@@ -239,7 +248,6 @@ impl<'a> Run<'a> {
             {
                 break;
             }
-            let steps = std::slice::from_ref(step);
             match self.connection.execute(&step.statement).await {
                 Ok(warnings) => self.succeed(steps, &warnings, console).await?,
                 Err(Failure { cause, .. }) => {
@@ -265,6 +273,9 @@ impl<'a> Run<'a> {
         let Some(steps @ [first, ..]) = plan.steps.get(..part.length) else {
             unreachable!("a part has some of the steps of its plan")
         };
+        if let Some(outcome) = self.await_builds(steps, console).await? {
+            return Ok(Attempt::Ended(outcome));
+        }
         let statements =
             String::from_iter(steps.iter().map(|step| format!("{};\n", step.statement)));
         let batch = format!("BEGIN SCHEMA BATCH IF VERSION = {version}\n{statements}APPLY BATCH");
@@ -303,16 +314,44 @@ impl<'a> Run<'a> {
         let (builds, others): (Vec<Task>, Vec<Task>) =
             part.tasks.iter().cloned().partition(Task::is_build);
         self.builds.extend(builds);
-        Ok(
-            match progress::follow(self.connection, &others, self.wait, console).await? {
-                End::Done => Attempt::Made,
-                End::Failed(cause) => Attempt::Ended(self.fail(&cause, console)?),
-                End::Running(tasks) => {
-                    console.error(&format!("the cluster does not match the files yet, and goes on with {tasks}; run this again to continue"))?;
-                    Attempt::Ended(Outcome::Found)
-                }
-            },
-        )
+        let outcome = self.await_tasks(&others, console).await?;
+        Ok(outcome.map_or(Attempt::Made, Attempt::Ended))
+    }
+
+    /// As [`Self::await_tasks`], for the builds that these steps need.
+    async fn await_builds(
+        &mut self,
+        steps: &[Step],
+        console: &mut Console<'_>,
+    ) -> Result<Option<Outcome>, Error> {
+        let builds = Vec::from_iter(steps.iter().flat_map(|step| step.awaits.clone()));
+        self.builds.retain(|task| !builds.contains(task));
+        match self.await_tasks(&builds, console).await {
+            Err(Error::Unauthorized { cause, .. }) => {
+                let cause = format!(
+                    "a unique index is dropped only once its successor is built, which this role cannot see: {cause}; \
+                     grant it SELECT on the keyspace system, or check the build and drop the index yourself"
+                );
+                self.fail(&cause, console).map(Some)
+            }
+            outcome => outcome,
+        }
+    }
+
+    /// Returns how the run ends, unless all tasks have succeeded.
+    async fn await_tasks(
+        &self,
+        tasks: &[Task],
+        console: &mut Console<'_>,
+    ) -> Result<Option<Outcome>, Error> {
+        match progress::follow(self.connection, tasks, self.wait, console).await? {
+            End::Done => Ok(None),
+            End::Failed(cause) => self.fail(&cause, console).map(Some),
+            End::Running(tasks) => {
+                console.error(&format!("the cluster does not match the files yet, and goes on with {tasks}; run this again to continue"))?;
+                Ok(Some(Outcome::Found))
+            }
+        }
     }
 }
 

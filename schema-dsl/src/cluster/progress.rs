@@ -97,11 +97,7 @@ pub(super) async fn warn_of_violations(
         .indexes()
         .filter(|(_, index)| index.is_unique && server.product == Product::Messina);
     for (table, index) in unique {
-        let task = Task::Index {
-            keyspace: table.keyspace.clone(),
-            table: table.name.clone(),
-            name: index.name.clone(),
-        };
+        let task = Task::index(table, index);
         if !builds.contains(&task)
             && let Ok(State::Failed(cause)) = state(connection, &task).await
         {

@@ -52,6 +52,7 @@ impl Draft {
                 statement,
                 risk: Risk::Safe,
                 notes: Vec::new(),
+                awaits: Vec::new(),
             },
             stage,
             place,
@@ -110,11 +111,9 @@ impl Draft {
     pub(super) fn create_index(table: &Table, index: &Index) -> Self {
         let statement = cql::index(table, index, IF_NOT_EXISTS);
         let draft = Self::new(Stage::Add, statement, index.span);
-        draft.on(&table.keyspace, &table.name).begins(Task::Index {
-            keyspace: table.keyspace.clone(),
-            table: table.name.clone(),
-            name: index.name.clone(),
-        })
+        draft
+            .on(&table.keyspace, &table.name)
+            .begins(Task::index(table, index))
     }
 
     pub(super) fn drop_index(table: &Table, index: &Index, place: Span) -> Self {
@@ -442,12 +441,10 @@ impl Writer<'_> {
             }
             Change::IndexAdded(table, is) => Draft::create_index(table, is),
             Change::IndexChanged((owner, was), (table, is)) => {
-                return vec![
-                    drop_index(owner, was, place),
-                    Draft::create_index(table, is).last(),
-                ];
+                let drop = self.drop_index(owner, was, place);
+                return vec![drop, Draft::create_index(table, is).last()];
             }
-            Change::IndexRemoved(table, was) => drop_index(table, was, place),
+            Change::IndexRemoved(table, was) => self.drop_index(table, was, place),
             Change::ViewAdded(is) => Draft::create_view(is),
             Change::ViewChanged(was, is) => {
                 let note = format!("it had WHERE {}", clause::joined(&was.conditions));
@@ -496,6 +493,29 @@ impl Writer<'_> {
             keyspace: table.keyspace.clone(),
             table: table.name.clone(),
         })
+    }
+
+    /// A unique index stays until the other unique indexes of its columns are built.
+    fn drop_index(&self, table: &Table, was: &Index, place: Span) -> Draft {
+        let definition = cql::index(table, was, "").replace("\n   ", "");
+        let mut draft =
+            Draft::drop_index(table, was, place).notes([format!("it was {definition}")]);
+        let is_successor = |is: &&Index| {
+            let is_shared = |name| was.columns().any(|own| own == name);
+            was.is_unique && is.is_unique && is.columns().any(is_shared)
+        };
+        let now = self.wanted.table(&table.keyspace, &table.name);
+        let indexes = now.into_iter().flat_map(|now| &now.indexes);
+        for is in indexes.filter(is_successor) {
+            if is.name == was.name {
+                let remedy =
+                    "To keep it until the changed index is built, give that one a new name.";
+                draft.step.notes.push(remedy.to_owned());
+            } else {
+                draft.step.awaits.push(Task::index(table, is));
+            }
+        }
+        draft
     }
 
     fn hint(&self, was: &Column, heir: &Column) -> String {
@@ -562,11 +582,6 @@ fn drop_function(was: &Function) -> String {
         "FUNCTION"
     };
     format!("DROP {kind} IF EXISTS {}", signature(was))
-}
-
-fn drop_index(table: &Table, was: &Index, place: Span) -> Draft {
-    let definition = cql::index(table, was, "").replace("\n   ", "");
-    Draft::drop_index(table, was, place).notes([format!("it was {definition}")])
 }
 
 fn add_column(table: &Table, is: &Column) -> Draft {

@@ -1,12 +1,14 @@
 //! Finds an order in which the copy of the schema takes all statements.
 //!
-//! Each statement runs as soon as its stage has come and the copy takes it. If some are left over, there are three
-//! ways out, which are tried in turn: to wait for conversions and moves, to create indexes and views last, and to drop
-//! and rebuild those that stay.
+//! A unique index that succeeds another is created first. Each other statement runs as soon as its stage has come and
+//! the copy takes it. If some are left over, there are four ways out, which are tried in turn: to wait for conversions
+//! and moves, to create indexes and views last, to drop and rebuild those that stay, and to drop a unique index before
+//! its successor is built.
 
-use schema_compiler::diff::{index_rebuild, view_rebuild};
+use schema_compiler::diff::{Risk, index_rebuild, view_rebuild};
 
 use super::drafts::{Draft, Stage};
+use super::steps::Task;
 use super::trial::{Refused, Trial};
 use crate::definition::Schema;
 use crate::model::{Index, View};
@@ -41,17 +43,26 @@ pub(super) fn find(start: &Trial, mut drafts: Vec<Draft>, wanted: &Schema) -> Se
         stage: Stage::Alter,
         ..draft
     }));
+    let is_successor = |draft: &&Draft| {
+        let mut awaited = drafts.iter().flat_map(|one| &one.step.awaits);
+        awaited.any(|task| draft.task.as_ref() == Some(task)) && !start.lacks_table_of(draft)
+    };
+    let builds = drafts.iter().filter(|draft| draft.builds());
+    let mut successors = Vec::from_iter(builds.filter(is_successor).cloned());
     let mut waits = false;
     // Each way out is taken at most once for each index and view, so this ends.
     loop {
         let (mut trial, mut pending) = (start.clone(), drafts.clone());
-        let mut before_wait = Vec::new();
-        if waits {
-            before_wait = least_to_begin(start, &drafts);
+        let is_slow = |draft: &Draft| {
+            (waits && draft.takes_time()) || successors.iter().any(|one| one.task == draft.task)
+        };
+        let before_wait = least_to_begin(start, &drafts, is_slow);
+        if waits || !before_wait.is_empty() {
             pending.retain(|draft| before_wait.iter().all(|done| done.step != draft.step));
             run(&mut trial, before_wait.clone());
             trial.settle();
         }
+        forgo_waits(&mut pending);
         let sequence = Sequence {
             before_wait,
             ..run(&mut trial, pending)
@@ -61,11 +72,34 @@ pub(super) fn find(start: &Trial, mut drafts: Vec<Draft>, wanted: &Schema) -> Se
         }
         if !waits && waiting_helps(&trial, &sequence) {
             waits = true;
-        } else if !defer(&mut drafts, &sequence) && !rebuild(&mut drafts, &sequence, &trial, wanted)
+        } else if !defer(&mut drafts, &sequence)
+            && !rebuild(&mut drafts, &sequence, &trial, wanted)
+            && !give_up(&mut successors, &sequence)
         {
             return sequence;
         }
     }
+}
+
+/// No statement can wait for a build that has not begun before it, so it names the risk instead.
+fn forgo_waits(pending: &mut [Draft]) {
+    let tasks: Vec<Task> = pending.iter().filter_map(|one| one.task.clone()).collect();
+    for Draft { step, .. } in pending {
+        for task in step.awaits.extract_if(.., |task| tasks.contains(task)) {
+            let why = format!("it must go before {task}, so duplicates can get in until that ends");
+            step.risk = step.risk.clone().and(Risk::Breaks(why));
+        }
+    }
+}
+
+/// Stops creating first the successors on the tables in question, or else all. Returns whether there were any.
+fn give_up(successors: &mut Vec<Draft>, sequence: &Sequence) -> bool {
+    let count = successors.len();
+    successors.retain(|one| hindered(sequence).all(|(draft, _)| draft.table != one.table));
+    if successors.len() == count {
+        successors.clear();
+    }
+    count > 0
 }
 
 fn run(trial: &mut Trial, drafts: Vec<Draft>) -> Sequence {
@@ -101,13 +135,13 @@ fn waiting_helps(end: &Trial, sequence: &Sequence) -> bool {
             .any(|(draft, _)| later.run(draft).is_ok())
 }
 
-/// The conversions and moves, with only those statements that they need. The wait can take hours, and all that comes
+/// The statements that others wait for, with only those that they need. The wait can take hours, and all that comes
 /// after it then commits together.
-fn least_to_begin(start: &Trial, drafts: &[Draft]) -> Vec<Draft> {
-    let slow = Vec::from_iter(drafts.iter().filter(|draft| draft.takes_time()));
+fn least_to_begin(start: &Trial, drafts: &[Draft], is_slow: impl Fn(&Draft) -> bool) -> Vec<Draft> {
+    let slow = Vec::from_iter(drafts.iter().filter(|draft| is_slow(draft)));
     let is_near = |draft: &&Draft| {
-        draft.takes_time()
-            || (draft.table.is_some() && slow.iter().any(|one| one.table == draft.table))
+        let shares_table = draft.table.is_some() && slow.iter().any(|one| one.table == draft.table);
+        is_slow(draft) || (shares_table && draft.step.awaits.is_empty())
     };
     let mut needed = run(
         &mut start.clone(),
@@ -117,7 +151,7 @@ fn least_to_begin(start: &Trial, drafts: &[Draft]) -> Vec<Draft> {
     for place in (0..needed.len()).rev() {
         let mut fewer = needed.clone();
         let mut trial = start.clone();
-        if !fewer.remove(place).takes_time() && fewer.iter().all(|draft| trial.run(draft).is_ok()) {
+        if !is_slow(&fewer.remove(place)) && fewer.iter().all(|draft| trial.run(draft).is_ok()) {
             needed = fewer;
         }
     }
@@ -202,7 +236,7 @@ fn rebuild(drafts: &mut Vec<Draft>, sequence: &Sequence, end: &Trial, wanted: &S
                 let mut drop = one.drop.clone();
                 drop.step.risk = match one.object {
                     Object::Index(index) => index_rebuild(index, &message),
-                    Object::View(view) => view_rebuild(view, &message),
+                    Object::View(view) => view_rebuild(wanted, view, &message),
                 };
                 drafts.extend([drop, one.create.clone()]);
             }

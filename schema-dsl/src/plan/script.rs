@@ -5,7 +5,7 @@ use std::fmt;
 use schema_compiler::diff::{Obstacle, Risk};
 
 use super::refusal::Refusal;
-use super::steps::{Step, Task, comment};
+use super::steps::{Step, Task, comment, wait};
 use crate::diagnostic::Diagnostic;
 use crate::source::Sources;
 
@@ -109,7 +109,7 @@ impl fmt::Display for Plan {
                 writeln!(f, "{step}")?;
             }
             for task in part.tasks.iter().filter(|task| !task.is_build()) {
-                comment(f, &format!("WAIT for the end of {task}."))?;
+                wait(f, task)?;
             }
             comment(f, "The next schema change begins here.")?;
             writeln!(f)?;

@@ -5,6 +5,8 @@ use std::fmt;
 
 use schema_compiler::diff::Risk;
 
+use crate::definition::Table;
+use crate::model::Index;
 use crate::names::{self, printable, qualified};
 
 /// One statement.
@@ -16,6 +18,8 @@ pub struct Step {
     pub risk: Risk,
     /// What else its reader should know.
     pub notes: Vec<String>,
+    /// The builds that must have ended before it, whichever run has begun them.
+    pub awaits: Vec<Task>,
 }
 
 impl Step {
@@ -46,6 +50,14 @@ pub enum Task {
 }
 
 impl Task {
+    pub(crate) fn index(table: &Table, index: &Index) -> Self {
+        Self::Index {
+            keyspace: table.keyspace.clone(),
+            table: table.name.clone(),
+            name: index.name.clone(),
+        }
+    }
+
     /// Does the schema show its statement's effect at once?
     pub fn is_build(&self) -> bool {
         matches!(self, Self::Index { .. } | Self::View { .. })
@@ -73,8 +85,15 @@ pub(super) fn comment(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     writeln!(f, "-- {}", printable(text).replace('\n', "\\n"))
 }
 
+pub(super) fn wait(f: &mut fmt::Formatter<'_>, task: &Task) -> fmt::Result {
+    comment(f, &format!("WAIT for the end of {task}."))
+}
+
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for task in &self.awaits {
+            wait(f, task)?;
+        }
         match &self.risk {
             Risk::Safe => {}
             Risk::Breaks(what) => comment(f, &format!("DESTRUCTIVE: {what}"))?,

@@ -6,7 +6,7 @@ use rstest::rstest;
 use schema_dsl::breaking::{self, Category};
 use schema_dsl::diagnostic::render;
 use schema_dsl::options::OPTIONS;
-use schema_dsl::plan::{self, Live, Plan, Product, Risk, Server, Task};
+use schema_dsl::plan::{self, Live, Plan, Product, Risk, Server, Step, Task};
 use schema_dsl::{Sources, compile};
 
 use crate::cluster::{Cluster, model, shown};
@@ -564,4 +564,121 @@ fn a_unique_index_can_ignore_case() {
             .plan(&schema_dsl::import::write(&cluster.live().schema))
             .is_empty()
     );
+}
+
+/// A strongly consistent table with these further lines.
+fn accounts(lines: &str) -> String {
+    format!(
+        "table k.t {{; options {{ transactional_mode = full }}; partition p int; clustering c int; column a text?; {lines}\n}}"
+    )
+}
+
+const FOLDED: &str = "index j on a unique { case_sensitive = false }";
+
+#[rstest]
+#[case::another_case("index i on a unique", FOLDED, 1)]
+#[case::more_columns(
+    "index i on a unique",
+    "column b int?; column d int?; index j on (a, b) unique",
+    2
+)]
+#[case::a_dropped_column("column b int?; index i on (a, b) unique", "index j on a unique", 1)]
+#[case::a_name_that_another_index_takes(
+    "index i on a unique",
+    "index i on c; index j on (a, c) unique",
+    1
+)]
+fn a_unique_index_stays_until_its_successor_is_built(
+    #[case] old: &str,
+    #[case] new: &str,
+    #[case] needed: usize,
+) {
+    let (mut cluster, new) = (cluster(&accounts(old)), files(&accounts(new)));
+    let plan = cluster.clone().reach(&new);
+    let text = plan.to_string();
+    assert!(
+        plan.parts.len() == 2 && plan.parts[0].length == needed,
+        "{text}"
+    );
+    assert!(text.contains("cannot be one schema change"), "{text}");
+    let (first, rest) = plan.steps.split_at(needed);
+    assert!(first[needed - 1].statement.contains(" j ON k.t"), "{text}");
+    let is_drop = |step: &&Step| step.statement == "DROP INDEX IF EXISTS k.i";
+    let drop = rest.iter().find(is_drop).unwrap().to_string();
+    assert!(
+        drop.starts_with("-- WAIT for the end of the build of k.j."),
+        "{text}"
+    );
+
+    // A later run waits too, although it creates nothing.
+    for step in first {
+        cluster.execute(&step.statement).unwrap();
+    }
+    let later = cluster.reach(&new);
+    assert_eq!((later.parts.len(), &later.steps[..]), (1, rest));
+}
+
+#[rstest]
+#[case::the_same_name(
+    "index j on a unique",
+    FOLDED,
+    "To keep it until the changed index is built, give that one a new name."
+)]
+#[case::only_a_new_name(
+    "index i on a unique",
+    "index j on a unique",
+    "it must go before the build of k.j"
+)]
+#[case::a_successor_that_forbids_the_drop_of_a_column(
+    "column b int?; index i on (c, b) unique",
+    "index j on c unique",
+    "it must go before the build of k.j"
+)]
+fn a_unique_index_that_cannot_stay_is_not_dropped_silently(
+    #[case] old: &str,
+    #[case] new: &str,
+    #[case] warning: &str,
+) {
+    let plan = cluster(&accounts(old)).reach(&files(&accounts(new)));
+    let drop = &plan.steps[0];
+    let text = drop.to_string();
+    assert!(
+        matches!(&drop.risk, Risk::Breaks(why) if why.contains("duplicates")),
+        "{plan}"
+    );
+    assert!(text.contains(warning) && drop.awaits.is_empty(), "{plan}");
+    assert_eq!(plan.caveat(), None);
+}
+
+#[rstest]
+#[case::the_first("", "index j on a unique", true)]
+#[case::ignoring_case("index i on a unique", FOLDED, true)]
+#[case::heeding_case(FOLDED, "index i on a unique", false)]
+#[case::on_a_new_column("", "column b int?; index j on (a, b) unique", false)]
+#[case::not_unique("", "index j on a", false)]
+fn a_new_unique_index_is_a_risk_if_it_can_refuse_writes_that_worked(
+    #[case] kept: &str,
+    #[case] added: &str,
+    #[case] is_risk: bool,
+) {
+    let (old, new) = (accounts(kept), accounts(&format!("{kept}\n{added}")));
+    let plan = cluster(&old).reach(&files(&new));
+    assert_eq!(
+        plan.steps.iter().any(Step::is_destructive),
+        is_risk,
+        "{plan}"
+    );
+    assert_eq!(codes(&old, &new), Vec::from_iter(is_risk.then_some("B209")));
+    let fresh = cluster("").reach(&files(&new));
+    assert!(!fresh.steps.iter().any(Step::is_destructive), "{fresh}");
+}
+
+#[rstest]
+#[case("", "lack rows")]
+#[case("options { transactional_mode = full }", "fail")]
+fn the_plan_says_what_readers_of_a_rebuilt_view_notice(#[case] options: &str, #[case] harm: &str) {
+    let old = ORDERS.replace("status text?", &format!("status text?; {options}"));
+    let plan = cluster(&old).reach(&files(&old.replace("2026", "2027")));
+    let expected = format!("queries of k.by_status {harm} until it is built again");
+    assert!(plan.to_string().contains(&expected), "{plan}");
 }

@@ -36,6 +36,37 @@ pub fn index_rebuild(index: &Index, cause: &str) -> Risk {
     )
 }
 
+/// Does `index` refuse all duplicates that `other` does?
+fn implies(index: &Index, other: &Index) -> bool {
+    let ignores_case = |index: &Index| {
+        let option = index.options.get("case_sensitive");
+        option.is_some_and(|value| value.eq_ignore_ascii_case("false"))
+    };
+    let is_shared = |name| other.columns().any(|own| own == name);
+    index.is_unique
+        && other.is_unique
+        && index.columns().all(is_shared)
+        && (ignores_case(index) || !ignores_case(other))
+}
+
+/// A unique index is a new constraint, unless no earlier write has named all its columns, or they had such an index.
+fn constraint(old: &Schema, table: &Table, is: &Index) -> Risk {
+    let is_same = |was: &Index| implies(was, is) && was.columns().count() == is.columns().count();
+    match old.table(&table.keyspace, &table.name) {
+        Some(before)
+            if is.is_unique
+                && is.columns().all(|name| before.column(name).is_some())
+                && !before.indexes.iter().any(is_same) =>
+        {
+            Risk::Breaks(format!(
+                "writes that give {} a duplicate or a TTL fail",
+                is.target()
+            ))
+        }
+        Some(_) | None => Risk::Safe,
+    }
+}
+
 pub(super) fn compare_indexes(old: &Schema, new: &Schema, report: &mut Report<'_>) {
     let (older, newer) = (by_name(old), by_name(new));
     for (table, was) in old.indexes() {
@@ -43,14 +74,22 @@ pub(super) fn compare_indexes(old: &Schema, new: &Schema, report: &mut Report<'_
         match newer.get(&(&*table.keyspace, &*was.name)) {
             Some((owner, is)) if owner.name == table.name && is.is_like(was) => {}
             Some(&(owner, is)) => {
-                let risk = index_rebuild(was, &format!("CQL cannot alter the index {name}"));
+                let risk = index_rebuild(was, &format!("CQL cannot alter the index {name}"))
+                    .and(constraint(old, owner, is));
                 let change = Change::IndexChanged((table, was), (owner, is));
                 report(change.at(was.span, is.span).risks(risk));
             }
-            // It goes with its table.
-            None if new.table(&table.keyspace, &table.name).is_none() => {}
             None => {
-                let risk = without(was, format!("queries that need the index {name} fail"));
+                // Otherwise it goes with its table.
+                let Some(now) = new.table(&table.keyspace, &table.name) else {
+                    continue;
+                };
+                let why = format!("queries that need the index {name} fail");
+                let risk = if now.indexes.iter().any(|is| implies(is, was)) {
+                    Risk::Breaks(why)
+                } else {
+                    without(was, why)
+                };
                 report(
                     Change::IndexRemoved(table, was)
                         .at(was.span, None)
@@ -61,7 +100,8 @@ pub(super) fn compare_indexes(old: &Schema, new: &Schema, report: &mut Report<'_
     }
     for (table, is) in new.indexes() {
         if !older.contains_key(&(&*table.keyspace, &*is.name)) {
-            report(Change::IndexAdded(table, is).at(None, is.span));
+            let risk = constraint(old, table, is);
+            report(Change::IndexAdded(table, is).at(None, is.span).risks(risk));
         }
     }
 }
@@ -94,7 +134,7 @@ pub(super) fn compare_views(old: &Schema, new: &Schema, report: &mut Report<'_>)
                 report(
                     change
                         .at(before.span, now.span)
-                        .risks(view_rebuild(now, cause)),
+                        .risks(view_rebuild(new, now, cause)),
                 );
             }
         }
@@ -102,9 +142,14 @@ pub(super) fn compare_views(old: &Schema, new: &Schema, report: &mut Report<'_>)
 }
 
 /// What it costs to drop a view for this cause, and to build it again.
-pub fn view_rebuild(view: &View, cause: &str) -> Risk {
+pub fn view_rebuild(schema: &Schema, view: &View, cause: &str) -> Risk {
     let name = qualified(&view.keyspace, &view.name);
+    let keyspace = schema.keyspace(&view.keyspace);
+    let base = schema.table(&view.keyspace, &view.base);
+    let is_strong = keyspace.is_some_and(|one| one.is_strongly_consistent)
+        || base.is_some_and(|one| one.options.transactional_mode().is_some());
+    let harm = if is_strong { "fail" } else { "lack rows" };
     Risk::Breaks(format!(
-        "{cause}; queries of {name} lack rows until it is built again"
+        "{cause}; queries of {name} {harm} until it is built again"
     ))
 }
