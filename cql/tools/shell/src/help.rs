@@ -161,6 +161,7 @@ mod tests {
             ("begin transaction", "BEGIN TRANSACTION"),
             ("transactional_mode", "CREATE TABLE ... WITH"),
             ("create unique index", "CREATE UNIQUE"),
+            ("coalesce", "coalesce(value"),
             ("drop table", "DROP KEYSPACE"),
             ("serial consistency", "SERIAL CONSISTENCY"),
             ("filtering", "The query would read"),

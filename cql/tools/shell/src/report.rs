@@ -65,10 +65,13 @@ fn positioned(message: &str, text: &str) -> Option<(String, Option<Range<usize>>
     } else {
         0
     };
-    Some((
-        format!("{before}{}", &rest[end + 2..]),
-        Some(start..start + length),
-    ))
+    let after = &rest[end + 2..];
+    // Some messages end in a full stop, as in Cassandra, and the hint continues their sentence.
+    let before = before
+        .strip_suffix('.')
+        .filter(|_| after.starts_with(';'))
+        .unwrap_or(before);
+    Some((format!("{before}{after}"), Some(start..start + length)))
 }
 
 fn offset(text: &str, line: usize, column: i64) -> usize {
@@ -275,6 +278,15 @@ fn excerpt(line: &str, marked: Range<usize>, room: usize) -> (String, usize, usi
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_hint_follows_no_full_stop() {
+        let message = "Column 'v' can not be set to null. (line 1:14 'd'); it is NOT NULL";
+        assert_eq!(
+            locate(message, "DELETE v FROM d").0,
+            "Column 'v' can not be set to null; it is NOT NULL"
+        );
+    }
 
     fn render(message: &str, text: &str, columns: usize) -> String {
         let (message, place) = locate(message, text);

@@ -399,6 +399,16 @@ mod tests {
     }
 
     #[test]
+    fn the_usage_of_viewbuildstatus_asks_for_a_view() {
+        let error = parsed(command(), "viewbuildstatus")
+            .unwrap_err()
+            .to_string();
+        for form in ["<keyspace> <view>", "<keyspace>.<view>"] {
+            assert!(error.contains(form), "{error}");
+        }
+    }
+
+    #[test]
     fn the_property_for_tls_is_heeded() {
         for line in ["-Dssl.enable=true status", "--ssl -Dssl.enable=true status"] {
             assert!(parsed(command(), line).unwrap().get_flag("ssl"), "{line}");

@@ -22,8 +22,13 @@ pub(crate) fn commands() -> [Command; 2] {
                 Arg::new("repair").long("repair").action(ArgAction::SetTrue).help("Repair the rows that differ"),
             ]),
         Command::new("viewbuildstatus")
-            .about("Print whether a view or global index is built; exit with 1 if it is not")
-            .args([keyspace().help("The keyspace, or KEYSPACE.VIEW"), Arg::new("view")]),
+            .about("Print whether a view, or a global or unique index, is built; exit with 1 if it is not")
+            // Left to itself, clap would show the view as optional.
+            .override_usage("messina nodetool viewbuildstatus [OPTIONS] <keyspace> <view>\n       messina nodetool viewbuildstatus [OPTIONS] <keyspace>.<view>")
+            .args([
+                keyspace().help("The keyspace, or KEYSPACE.VIEW"),
+                Arg::new("view").help("The name of the view or index, unless the first argument has it"),
+            ]),
     ]
 }
 
