@@ -19,6 +19,7 @@ mod nodes;
 mod recovery;
 mod recovery_leaders;
 mod relays;
+mod renames;
 mod repair;
 mod replication_changes;
 mod restore_records;

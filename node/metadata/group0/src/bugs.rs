@@ -7,6 +7,16 @@ pub(crate) use node_cluster::bugs::{
 node_env::declare_bugs! {
     /// A conversion ends although its tablets have moved since their replicas were compared.
     ConvertChangedTablets,
+    /// Grants do not follow changes of the schema, so those on a renamed table stay with its former name.
+    LeaveGrantsAtFormerName,
+    /// A TRUNCATE that was planned before a rename is carried out.
+    TruncateRenamedTable,
+    /// A table is renamed while it is being restored.
+    RenameDuringRestore,
+    /// A schema batch ignores its `IF VERSION`.
+    IgnoreBatchVersion,
+    /// A schema batch commits the statements before one that fails.
+    CommitPartOfBatch,
     /// A member of group 0 forgets the other members at a restart.
     ForgetMembers,
     /// It forgets its vote at a restart.

@@ -5,4 +5,10 @@ node_env::declare_bugs! {
     KeepStalePermissions,
     /// A connection polls none of its requests while its socket is blocked.
     BlockedSocketStopsRequests,
+    /// A statement keeps its plan when its table or a column of it is renamed.
+    KeepPlanAfterRename,
+    /// A paging state does not name its table, so a read goes on in one that has taken the name.
+    PageWithoutTable,
+    /// A request that has waited is authorized by the grants on the former name of its table.
+    ReadmitByFormerName,
 }

@@ -8,6 +8,7 @@ use cql_schema::{Column, Table};
 use cql_syntax::Permission;
 use node_auth::AccessError;
 use node_cluster::ClusterState;
+use node_env::injected_bug;
 
 use crate::audit::Checks;
 use crate::authorization::Caller;
@@ -162,7 +163,9 @@ fn check_name(table: &Table, state: &ClusterState) -> Result<(), ErrorBody> {
         let view = table.view.as_ref().and_then(|view| view.materialized());
         (&table.name, view.map(|view| &*view.base_name))
     }
-    if names(table) == names(newest(table, state)) {
+    if names(table) == names(newest(table, state))
+        || injected_bug!(state.local.bugs, ReadmitByFormerName)
+    {
         return Ok(());
     }
     // Drivers repeat a request that gets this code, and its names are then looked up again.

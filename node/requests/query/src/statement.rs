@@ -14,6 +14,7 @@ use cql_syntax::{LiteralToken, without_passwords};
 use cql_types::{CqlType, TableId, Uuid};
 use node_auth::{AccessChange, AccessList, AccessStatement};
 use node_cluster::{ClusterFeature, ClusterState};
+use node_env::injected_bug;
 
 use crate::failure;
 use crate::statement_id::Fingerprint;
@@ -323,7 +324,8 @@ impl Statement {
             bytes,
             has_changed,
             reads_renamed,
-            pages_name_table: state.feature_enabled(ClusterFeature::Renames),
+            pages_name_table: state.feature_enabled(ClusterFeature::Renames)
+                && !injected_bug!(state.local.bugs, PageWithoutTable),
             fingerprint: None,
             digest,
             variables,
@@ -409,10 +411,11 @@ impl Statement {
         self.schema == state.schema.version()
             || self.pages_name_table == state.feature_enabled(ClusterFeature::Renames)
                 && self.tables.iter().all(|(id, version)| {
-                    state
-                        .schema
-                        .table_by_id(*id)
-                        .is_some_and(|table| table.version == *version)
+                    state.schema.table_by_id(*id).is_some_and(|table| {
+                        table.version == *version
+                            || injected_bug!(state.local.bugs, KeepPlanAfterRename)
+                                && table.renames > 0
+                    })
                 })
                 && self
                     .functions

@@ -16,7 +16,7 @@ use cql_mutation::Mutation;
 use cql_schema::{Change as Statement, Schema, SchemaError};
 use cql_types::{Space, TableId, Uuid, WriteTime};
 use node_cluster::{ClusterFeature, ClusterState, reload};
-use node_env::SeededRng;
+use node_env::{SeededRng, injected_bug};
 use system_tables::{Change, Group0, Group0Rows};
 
 use super::budget::Budget;
@@ -63,6 +63,7 @@ impl Scratch {
     ) -> Result<Self, Group0Error> {
         require(ClusterFeature::SchemaBatches, state)?;
         let actual = state.schema.version();
+        let version = version.filter(|_| !injected_bug!(state.local.bugs, IgnoreBatchVersion));
         if let Some(expected) = version.filter(|expected| *expected != actual) {
             return Err(Group0Error::SchemaChanged { expected, actual });
         }
@@ -187,11 +188,11 @@ impl BatchPreview {
             batch: None,
         };
         loop {
-            let outcome = self
-                .scratch
-                .add(statement, context, &mut self.rng)?
-                .draft
-                .outcome;
+            let step = self.scratch.add(statement, context, &mut self.rng);
+            if injected_bug!(self.scratch.state.local.bugs, CommitPartOfBatch) && step.is_err() {
+                return Ok(false);
+            }
+            let outcome = step?.draft.outcome;
             if !outcome.is_partial {
                 return Ok(outcome.done.is_some());
             }
@@ -310,8 +311,11 @@ pub(super) fn propose_batch(
         let change = statement.compile(&scratch.state.schema);
         let step = change
             .map_err(Group0Error::from)
-            .and_then(|change| scratch.add(&change, context, rng))
-            .map_err(|error| Group0Error::InStatement(number, Box::new(error)))?;
+            .and_then(|change| scratch.add(&change, context, rng));
+        if injected_bug!(state.local.bugs, CommitPartOfBatch) && step.is_err() {
+            break;
+        }
+        let step = step.map_err(|error| Group0Error::InStatement(number, Box::new(error)))?;
         // Such rows leave the schema as it is, and the batch is requested again.
         if step.draft.outcome.is_partial {
             let rows = step.rows.into();

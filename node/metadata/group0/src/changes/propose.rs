@@ -17,7 +17,7 @@ use node_cluster::{
     BuiltTokens, ClusterFeature, ClusterState, IncompleteChange, ViewBuild, rows_of_delta,
     truncation_id,
 };
-use node_env::{Rng, SeededRng};
+use node_env::{Rng, SeededRng, injected_bug};
 use node_topology::{
     JoinStatus, PlacementLimits, TabletChange, TabletRecovery, check_join,
     check_replication_change, tablet_count_warning, tablets_for_new_table,
@@ -676,12 +676,10 @@ fn schema_change(
         outcome,
         ..Draft::default()
     };
-    draft.rows.add(permission_rows_for_schema_change(
-        &delta,
-        user,
-        &state.access,
-        at,
-    ));
+    if !injected_bug!(state.local.bugs, LeaveGrantsAtFormerName) {
+        let grants = permission_rows_for_schema_change(&delta, user, &state.access, at);
+        draft.rows.add(grants);
+    }
     let mut spaces = spaces.iter();
     for diff in &delta.tables {
         match diff {

@@ -3,6 +3,7 @@
 use cql_schema::{Delta, Diff, SchemaError, Table};
 use cql_types::TableId;
 use node_cluster::{ClusterFeature, ClusterState};
+use node_env::injected_bug;
 
 use crate::error::Group0Error;
 use crate::features::require;
@@ -17,7 +18,9 @@ pub(super) fn check_renames(delta: &Delta, state: &ClusterState) -> Result<(), G
             && needs_feature(before, after)
         {
             require(ClusterFeature::Renames, state)?;
-            if state.restore_of(before).is_some() {
+            if state.restore_of(before).is_some()
+                && !injected_bug!(state.local.bugs, RenameDuringRestore)
+            {
                 let why = format!(
                     "Cannot rename {}.{} or its columns while it is being restored",
                     before.keyspace, before.name
@@ -46,6 +49,7 @@ pub(super) fn check_name(
     name: Option<&str>,
     state: &ClusterState,
 ) -> Result<(), SchemaError> {
+    let name = name.filter(|_| !injected_bug!(state.local.bugs, TruncateRenamedTable));
     match state.schema.table_by_id(table).zip(name) {
         Some((now, name)) if *now.name != *name => Err(SchemaError::invalid(format!(
             "Table '{}.{name}' has just been renamed to {}, so nothing was done",

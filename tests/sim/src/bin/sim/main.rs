@@ -159,7 +159,7 @@ const STRONG: &str = "strong";
 /// Random features under random faults and procedures of an operator.
 const OPERATIONS: &str = "operations";
 
-/// The same, while the tables are converted to strongly consistent ones.
+/// The same, while tables are renamed, and converted to strongly consistent ones.
 const OPERATIONS_CONVERSION: &str = "operations-conversion";
 
 /// Transactions under faults, under churn too, and beside a procedure of [`OPERATIONS`].

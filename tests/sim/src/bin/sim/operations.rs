@@ -18,6 +18,7 @@ mod model;
 mod node_loss;
 mod outage;
 mod plan;
+mod renames;
 mod steps;
 
 use std::rc::Rc;

@@ -8,8 +8,8 @@ use node_env::{FastPaths, InjectedBug, InjectedBugs};
 
 use crate::scenario::ScenarioConfig;
 use crate::{
-    BAD_BLOCKS, CHURN_TRANSACTIONS, OPERATIONS, OPERATIONS_TRANSACTIONS, POINT_IN_TIME, STORAGE,
-    TRANSACTIONS, config_of, run, seeds_of,
+    BAD_BLOCKS, CHURN_TRANSACTIONS, OPERATIONS, OPERATIONS_CONVERSION, OPERATIONS_TRANSACTIONS,
+    POINT_IN_TIME, STORAGE, TRANSACTIONS, config_of, run, seeds_of,
 };
 
 /// A bug, the workload that detects it, and the words that the plan of a seed must have for it to be run.
@@ -226,6 +226,22 @@ const OTHER_RULES: &[Entry] = &[
         node_snapshot::bugs::BackupWithoutDraining,
         OPERATIONS_TRANSACTIONS,
         &["restore"],
+    ),
+    // Rules of renames and schema batches, with scenarios in `tests/sim/cluster/elastic/renames.rs`.
+    (
+        node_query::bugs::KeepPlanAfterRename,
+        OPERATIONS_CONVERSION,
+        &[],
+    ),
+    (
+        node_group0::bugs::IgnoreBatchVersion,
+        OPERATIONS_CONVERSION,
+        &[],
+    ),
+    (
+        node_group0::bugs::CommitPartOfBatch,
+        OPERATIONS_CONVERSION,
+        &[],
     ),
 ];
 

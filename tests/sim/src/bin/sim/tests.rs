@@ -244,9 +244,15 @@ fn transactions_of_every_kind_commit_and_are_restored() {
 }
 
 #[test]
-fn tables_are_converted_beside_procedures() {
+fn tables_are_converted_and_renamed_beside_procedures() {
+    let renames = [
+        "renames without conversions",
+        "renames during conversions",
+        "renames after conversions",
+        "swaps of tables",
+    ];
     assert_covers(first_seeds(OPERATIONS_CONVERSION, 12), |counts, _| {
-        count(counts, "conversions beside procedures") > 1
+        count(counts, "conversions beside procedures") > 1 && has_all(counts, &renames)
     });
 }
 

@@ -14,6 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use super::model::{Key, Model, Status, Value};
 use super::plan::{Feature, Plan};
+use super::renames::{RenamedTables, SCHEMA_WAIT};
 use crate::transactions::Load;
 use crate::update::Outcome;
 use crate::world::{Cells, TIMEOUT, World, ints, random_duration, until};
@@ -32,9 +33,6 @@ const WIDE_PARTITIONS: [i32; 3] = [200, 201, 202];
 /// More than the clocks that are in sync differ.
 const AHEAD_MICROS_MAX: i64 = 30_000_000;
 
-/// A change of the schema waits for nodes that lag, and its client does not.
-const SCHEMA_WAIT: Duration = Duration::from_millis(600);
-
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 pub(crate) struct Clients<'a> {
@@ -45,6 +43,8 @@ pub(crate) struct Clients<'a> {
     pub(crate) are_views_exact: Cell<bool>,
     /// They pause and resume with the others, and have their own checks.
     pub(crate) transactions: Option<Load<'a>>,
+    /// Beside conversions, some requests are followed by one to these tables, which have their own checks.
+    pub(crate) renamed: Option<RenamedTables<'a>>,
     world: &'a World,
     plan: &'a Plan,
     rng: RefCell<SeededRng>,
@@ -87,6 +87,7 @@ impl<'a> Clients<'a> {
         let has_transactions = plan.has(Feature::Transactions);
         Self {
             transactions: has_transactions.then(|| Load::new(world, setup, plan.seed)),
+            renamed: (plan.has(Feature::Conversion)).then(|| RenamedTables::new(world)),
             model: RefCell::new(Model::new(keys(), plan.purges_unrepaired())),
             clock: SimClock::follow_tokio(SimClock::START_MICROS),
             are_views_exact: Cell::new(true),
@@ -242,8 +243,11 @@ impl<'a> Clients<'a> {
             _ if self.is_conditional(key) => _ = self.write_if(node, key, deletes, &mut rng).await,
             _ => _ = self.write(node, &keys, deletes, &mut rng).await,
         }
-        self.running.update(|count| count - 1);
         self.busy.borrow_mut().retain(|key| !keys.contains(key));
+        if let Some(renamed) = self.renamed.as_ref().filter(|_| rng.one_in(4)) {
+            Box::pin(renamed.act(self.choose(node), &mut rng)).await;
+        }
+        self.running.update(|count| count - 1);
     }
 
     async fn read(&self, node: Option<usize>, key: Key) -> Result<(), ClientError> {

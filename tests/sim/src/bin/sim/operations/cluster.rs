@@ -12,6 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::clients::Clients;
 use super::plan::{Feature, Plan};
+use super::renames::RenamedTables;
 use crate::churn::Operator;
 use crate::world::{Host, TallyGuard, World, random_duration};
 use crate::{damage, faults, nodetool, strong, update};
@@ -119,6 +120,14 @@ impl<'a> Cluster<'a> {
                 "CREATE TABLE IF NOT EXISTS k.{table} ({columns}) WITH gc_grace_seconds = {GRACE_S} \
                  AND tombstone_gc = {{{mode}'propagation_delay_in_seconds': {PROPAGATION_DELAY_S}}}"
             );
+            self.clients.insist(One, &create).await;
+        }
+        for create in self
+            .clients
+            .renamed
+            .iter()
+            .flat_map(RenamedTables::creations)
+        {
             self.clients.insist(One, &create).await;
         }
         self.create_dependents().await;

@@ -58,5 +58,8 @@ pub(super) async fn finish(cluster: &Cluster<'_>) {
             .until("a table is converted", SECOND, is_converted)
             .await;
     }
+    if let Some(renamed) = &cluster.clients.renamed {
+        Box::pin(renamed.finish()).await;
+    }
     cluster.come_to_rest().await;
 }

@@ -180,6 +180,9 @@ pub(crate) async fn allow_losses(cluster: &Cluster<'_>, state: &ClusterState, de
             load.workload().allow_losses();
         }
     }
+    if let Some(renamed) = &clients.renamed {
+        renamed.allow_losses(state, |tablet| safe_version(tablet, &dead).is_some());
+    }
     for key in keys() {
         let tablet = tablet_of(state, "t", key.0);
         let Some(safe_version) = safe_version(tablet, &dead) else {

@@ -27,7 +27,7 @@ pub(crate) enum Feature {
     Skew,
     /// The workload of transactions runs too, on tables of its own.
     Transactions,
-    /// The tables become strongly consistent beside the first round.
+    /// The tables become strongly consistent beside the first round, and two others are renamed.
     Conversion,
 }
 

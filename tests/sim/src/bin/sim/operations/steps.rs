@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
 use super::cluster::{Cluster, SECOND};
+use super::renames::is_renamed_table;
 use crate::world::TIMEOUT;
 
 /// A table, and the rows of all its replicas.
@@ -87,10 +88,13 @@ pub(crate) async fn on_all<T: DeserializeOwned>(
     Ok(responses.into_iter().collect::<Result<_, _>>()?)
 }
 
+/// The tables that are renamed are left out, because the procedures find their tables by name.
 pub(crate) async fn describe(cluster: &Cluster<'_>) -> Result<Description, String> {
-    Ok(post(cluster, Vec::new(), Step::Describe(names()), &[])
-        .await?
-        .0)
+    let step = Step::Describe(names());
+    let (mut description, _) = post::<Description>(cluster, Vec::new(), step, &[]).await?;
+    let tables = &mut description.catalog.tables;
+    tables.retain(|table| !is_renamed_table(&table.name));
+    Ok(description)
 }
 
 /// Has any node take a step that keeps each transaction wholly in the snapshots or out of them.
