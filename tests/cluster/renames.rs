@@ -65,6 +65,26 @@ async fn a_prepared_statement_reads_what_it_names_now_and_its_client_learns_the_
 }
 
 #[tokio::test]
+async fn all_nodes_give_a_statement_the_same_new_id_when_its_marker_gets_another_type() {
+    const UPDATE: &str = "UPDATE k.a SET v = ? WHERE p = 1";
+    let mut nodes = cluster(&[1; 3], &[]).await;
+    let table = "CREATE TABLE k.a (p int PRIMARY KEY, v int, w float)";
+    cql(&nodes[0], table).await;
+    let mut client = connect_v4(&nodes[0]).await;
+    let old = client.prepare(UPDATE).await.unwrap().id;
+    cql(&nodes[0], "ALTER TABLE k.a RENAME v TO x AND w TO v").await;
+    let new = client.prepare(UPDATE).await.unwrap().id;
+    assert_ne!(new, old);
+    nodes[1].kill();
+    nodes[1].start_again(1).await;
+    until_rows(&nodes[1], "SELECT x FROM k.a", 0).await;
+    for node in &nodes[1..] {
+        let mut client = connect_v4(node).await;
+        assert_eq!(client.prepare(UPDATE).await.unwrap().id, new);
+    }
+}
+
+#[tokio::test]
 async fn a_node_that_was_down_gets_the_names_and_its_hints_go_to_the_renamed_table() {
     let mut nodes = cluster(&[1; 3], &[]).await;
     let tables = "

@@ -33,7 +33,7 @@ mod user_overload;
 mod values;
 
 pub use literals::{LiteralTypes, LiteralValues};
-pub use markers::{Variable, check_count};
+pub use markers::{TypeSource, Variable, check_count};
 pub use meter::{Computation, Meter};
 pub use native_calls::NativeCalls;
 pub use user_functions::UserFunctions;

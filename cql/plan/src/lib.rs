@@ -35,7 +35,7 @@ pub use compile::{
 pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};
 pub use expr::{
     BindContext, BindValues, Computation, KeyLimits, LiteralTypes, LiteralValues, Meter,
-    NativeCalls, UserFunctions, Variable, check_count,
+    NativeCalls, TypeSource, UserFunctions, Variable, check_count,
 };
 pub use pattern::Pattern;
 pub use plan::{

@@ -41,6 +41,7 @@ pub struct Table {
     /// Whether each of its tablets has a Raft group, because of its keyspace or its `transactional_mode`.
     pub is_strongly_consistent: bool,
     /// How often it or a column outside its key was renamed. A view or CDC log has the count of its base table.
+    /// A new table begins with 1 if an earlier one of its name has seen a rename.
     pub renames: u32,
     /// The table whose changes it has, if it is a CDC log. It shares the tablets of that table.
     pub cdc_base: Option<TableId>,

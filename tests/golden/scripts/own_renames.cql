@@ -108,8 +108,6 @@ ALTER TABLE t RENAME a TO b AND b TO a;
 -- error INVALID: Cannot rename column a to b in table '$KS.t'; another column with that name already exists (line 1:32 'b') [errors#definition]
 ALTER TABLE t RENAME a TO swap AND b TO a AND swap TO b;
 -- updated table $KS.t
--- warning: The name b had the type text, and now has int. Drivers keep the types of bind markers and may write wrong values, so restart the applications that have prepared statements with it
--- warning: The name a had the type int, and now has text. Drivers keep the types of bind markers and may write wrong values, so restart the applications that have prepared statements with it
 SELECT * FROM t;
 -- p int | a text | b int
 -- 1     | 'one'  | 1
@@ -119,7 +117,6 @@ ALTER TABLE t DROP a;
 -- updated table $KS.t
 ALTER TABLE t RENAME b TO a;
 -- updated table $KS.t
--- warning: The name a had the type text, and now has int. Drivers keep the types of bind markers and may write wrong values, so restart the applications that have prepared statements with it
 SELECT * FROM t;
 -- p int | a int
 -- 1     | 1

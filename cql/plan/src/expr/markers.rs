@@ -9,13 +9,23 @@ use cql_types::CqlType;
 use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::label::Labels;
 use crate::expr::native_calls::NativeCalls;
-use crate::expr::references::References;
+use crate::expr::references::{Clause, References};
 use crate::expr::term::Term;
 use crate::expr::user_call::UserCall;
 use crate::expr::user_functions::UserFunctions;
 
 /// The most markers and calls in the terms of a statement. The markers of INSERT JSON lie above.
 const MARKERS_MAX: usize = 1 << u16::BITS;
+
+/// The names of the receivers that always have the same type.
+const CLAUSES: [&str; 6] = [
+    "[json]",
+    "[limit]",
+    "[per_partition_limit]",
+    "[timeout]",
+    "[timestamp]",
+    "[ttl]",
+];
 
 /// The column, argument or clause that a term is for.
 #[derive(Debug, Clone, Copy)]
@@ -37,6 +47,19 @@ pub struct Variable {
     pub keyspace: Arc<str>,
     /// The table that the value is for; drivers show it.
     pub table: Arc<str>,
+    /// What decides its type.
+    pub source: TypeSource,
+}
+
+/// What decides the type of a bind marker.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum TypeSource {
+    /// The column of this name.
+    Column(Arc<str>),
+    /// A clause that always takes the same type, such as LIMIT.
+    Clause,
+    /// An expression, which may depend on any column that the statement names.
+    Expression,
 }
 
 /// Refuses a request with more or fewer values than markers.
@@ -142,6 +165,7 @@ impl Variables {
         {
             *key = Some(marker.index);
         }
+        let source = self.source(to.name);
         if let Some(slot) = self.slots.get_mut(index) {
             let nowhere = || Arc::from("");
             *slot = Some(Variable {
@@ -149,12 +173,28 @@ impl Variables {
                 ty: to.ty.clone(),
                 keyspace: table.map_or_else(nowhere, |table| Arc::clone(&table.keyspace)),
                 table: table.map_or_else(nowhere, |table| Arc::clone(&table.name)),
+                source,
             });
         }
         Term::Marker {
             index,
             ty: to.ty.clone(),
             name: Arc::from(to.name),
+        }
+    }
+
+    /// What decides the type of a marker whose receiver has this name.
+    fn source(&self, receiver: &str) -> TypeSource {
+        // The names in the conditions of a transaction may be aliases, or belong to another table.
+        let clause = self.references.as_ref().map(|all| all.clause);
+        if matches!(clause, Some(Clause::Condition(_))) {
+            return TypeSource::Expression;
+        }
+        let name = receiver.strip_circumfix("in(", ')').unwrap_or(receiver);
+        match self.table.as_ref().and_then(|table| table.column(name)) {
+            Some(column) => TypeSource::Column(Arc::clone(&column.name)),
+            None if CLAUSES.contains(&name) => TypeSource::Clause,
+            None => TypeSource::Expression,
         }
     }
 

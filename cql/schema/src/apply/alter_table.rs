@@ -6,7 +6,7 @@ use super::cdc_log::{check_not_log, follow_option};
 use super::column_rules::{check_constraints, check_ttl_column, checked_mask};
 use super::conversion::{check_views, set_mode};
 use super::follow_base::{altered_index_tables, altered_views};
-use super::rename::{changed_types, rename_columns, rename_table};
+use super::rename::{rename_columns, rename_table};
 use super::table::{
     MAX_COLUMNS, check_counters, check_tombstone_gc, find, no_column, read_column,
     static_without_clustering,
@@ -97,7 +97,6 @@ fn act(
         AlterTableAction::DropCompactStorage => warnings.push(NOT_COMPACT.to_owned()),
         AlterTableAction::Rename { columns, if_exists } => {
             rename_columns(parts, table, columns, *if_exists)?;
-            warnings.extend(changed_types(parts, table));
         }
         AlterTableAction::RenameTo { name } => rename_table(parts, keyspace, name)?,
         AlterTableAction::AlterType { column } => {

@@ -31,6 +31,11 @@ pub trait Proposer {
         false
     }
 
+    /// Whether an earlier table of this name has seen a rename.
+    fn was_renamed(&self, _keyspace: &str, _name: &str) -> bool {
+        false
+    }
+
     /// Whether this node's engine follows `compaction`, `compression` and `bloom_filter_fp_chance`; decides their warnings.
     fn supports_table_options(&self) -> bool {
         false

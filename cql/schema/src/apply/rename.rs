@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::table::no_column;
-use crate::column::{Column, ColumnNumber};
+use crate::column::ColumnNumber;
 use crate::error::SchemaError;
 use crate::keyspace::Keyspace;
 use crate::names;
@@ -64,25 +64,6 @@ pub(super) fn rename_columns(
         index.follow_columns(&parts.columns);
     }
     Ok(())
-}
-
-/// Warns of each renamed column that has taken the name of one of another type.
-pub(super) fn changed_types(parts: &TableParts, table: &Table) -> Vec<String> {
-    let warning = |column: &Column| {
-        let before = table.column_by_id(column.id())?;
-        let live = table.column(&column.name).map(|old| &old.ty);
-        let mut dropped = table.dropped.iter();
-        let dropped = dropped.find(|old| old.name == column.name);
-        let old = live.or(dropped.map(|old| &old.ty))?;
-        (before.name != column.name && *old != column.ty).then(|| {
-            format!(
-                "The name {} had the type {old}, and now has {}. Drivers keep the types of bind markers and may write wrong \
-                 values, so restart the applications that have prepared statements with it",
-                column.name, column.ty
-            )
-        })
-    };
-    Vec::from_iter(parts.columns.iter().filter_map(warning))
 }
 
 /// Keeps one name for each number and one number for each name, because ADD gives a column the number that its name has.

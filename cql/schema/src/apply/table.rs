@@ -105,7 +105,12 @@ pub(super) fn create(
         dependents: Dependents::default(),
         view: None,
         is_strongly_consistent,
-        renames: 0,
+        // Clients may still have the paging states and result columns of the table that had this name.
+        renames: u32::from(
+            transaction
+                .proposer
+                .was_renamed(&keyspace.name, &create.name),
+        ),
     })
     .map_err(|error| table_error(&error))?;
     check_counters(&table)?;

@@ -166,7 +166,7 @@ cluster_features! {
     RoleIds = "role_ids",
     /// Nodes respond to the verb `aggregate`.
     ParallelAggregates = "parallel_aggregates",
-    /// Tables and regular columns may be renamed.
+    /// Tables and regular columns may be renamed, and group 0 has `system.messina_former_tables`.
     Renames = "renames",
     /// Several schema statements may commit as one change.
     SchemaBatches = "schema_batches",

@@ -65,6 +65,10 @@ pub(crate) fn of_table(table: TableId) -> Option<ClusterFeature> {
             ClusterFeature::RoleIds,
         ),
         (
+            system::messina_former_tables::TABLE.id(),
+            ClusterFeature::Renames,
+        ),
+        (
             system::messina_aggregates::TABLE.id(),
             ClusterFeature::UserFunctions,
         ),

@@ -167,6 +167,8 @@ pub struct Author {
 pub struct ChangeOutcome {
     /// The change made to the schema; `None` if there was nothing to change.
     pub done: Option<SchemaChange>,
+    /// The schema as a single statement has left or found it. Later ones may give its names to other objects.
+    pub schema: Option<Schema>,
     /// Warnings for the client that asked.
     pub warnings: Vec<String>,
     /// The id of the topology request or tablet transition that it has begun, or found pending.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use cql_plan::{
     BatchPlan, DescribePlan, DiagnosticCode, ExplainPlan, LiteralTypes, NativeCalls, PlanSummary,
-    Prepared, PreparedKind, ReadPlan, ResultColumn, SchemaBatchPlan, TransactionPlan, UserCode,
-    UserFunctions, Variable, WritePlan,
+    Prepared, PreparedKind, ReadPlan, ResultColumn, SchemaBatchPlan, TransactionPlan, TypeSource,
+    UserCode, UserFunctions, Variable, WritePlan,
 };
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
 use cql_schema::{Change, Schema, Table};
@@ -406,6 +406,22 @@ impl Statement {
         self.code.as_ref().filter(|code| code.defines_function())
     }
 
+    /// Whether a marker may take its type from a column whose name had another type before a rename.
+    pub(crate) fn binds_retyped(&self, state: &ClusterState) -> bool {
+        let tables = self
+            .table_ids()
+            .filter_map(|id| state.schema.table_by_id(id));
+        let mut retyped = tables.flat_map(|table| state.retyped_columns(table));
+        retyped.any(|column| {
+            let is_named = may_name(&self.text, &column.name);
+            self.markers.iter().any(|marker| match &marker.source {
+                TypeSource::Column(name) => *name == column.name,
+                TypeSource::Clause => false,
+                TypeSource::Expression => is_named,
+            })
+        })
+    }
+
     /// Whether the tables and functions it was planned against are still the same.
     pub(crate) fn is_current(&self, state: &ClusterState) -> bool {
         self.schema == state.schema.version()
@@ -423,6 +439,13 @@ impl Statement {
                     .is_none_or(|functions| functions.are_current(&state.schema))
                 && self.native_calls.are_current(&state.schema)
     }
+}
+
+/// Whether a text has the name of a column as a word. A name that is no word can be in any text.
+fn may_name(text: &str, name: &str) -> bool {
+    let ends_word = |one: char| !one.is_ascii_alphanumeric() && one != '_';
+    let mut words = text.split(ends_word);
+    name.contains(ends_word) || words.any(|word| word.eq_ignore_ascii_case(name))
 }
 
 fn any_read(kind: &PreparedKind, test: impl Fn(&ReadPlan) -> bool) -> bool {

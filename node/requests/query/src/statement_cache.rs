@@ -12,7 +12,7 @@ use node_cluster::ClusterState;
 
 use crate::failure;
 use crate::statement::{Statement, check_keyspace};
-use crate::statement_id::{IdOwners, StatementId, fingerprint, statement_id};
+use crate::statement_id::{IdOwners, StatementId, fingerprint, retyped_id, statement_id};
 
 /// The most earlier statements that a connection or a batch remembers.
 const EARLIER_MAX: usize = 32;
@@ -194,9 +194,9 @@ impl StatementCache {
         // What exists is a word; so is what a session uses.
         check_keyspace(state, keyspace)?;
         let keyspace = keyspace.or(used);
-        let (id, fingerprint) = (statement_id(keyspace, text), fingerprint(keyspace, text));
+        let (mut id, fingerprint) = (statement_id(keyspace, text), fingerprint(keyspace, text));
         let is_same = |statement: &Arc<Statement>| statement.fingerprint == Some(fingerprint);
-        let old = match self.get(&id) {
+        let mut old = match self.get(&id) {
             Some(statement) if is_same(&statement) && statement.is_current(state) => {
                 return Ok((id, statement));
             }
@@ -204,6 +204,10 @@ impl StatementCache {
         };
         // Planned first, so that what is no statement takes no id.
         let mut statement = Statement::plan(state, keyspace, text)?;
+        if statement.binds_retyped(state) {
+            id = retyped_id(fingerprint, &statement.markers);
+            old = self.get(&id);
+        }
         if !(old.as_ref().is_none_or(is_same) && self.owners.claim(id, fingerprint)) {
             tracing::warn!(
                 "rejected PREPARE: another statement has the same MD5, which indicates a crafted collision"

@@ -4,7 +4,9 @@
 
 use std::collections::BTreeMap;
 
+use cql_plan::Variable;
 use md5::{Digest as _, Md5};
+use node_cluster::wire_type;
 use parking_lot::Mutex;
 use sha2::Sha256;
 
@@ -26,6 +28,18 @@ pub(crate) fn statement_id(keyspace: Option<&str>, text: &str) -> StatementId {
     }
     hash.update(keyspace.unwrap_or_default());
     hash.update(text);
+    hash.finalize().into()
+}
+
+/// The id of a statement whose markers may have had other types before a rename. Drivers that have those types then fail or
+/// take the new ones, where they would otherwise encode a wrong value.
+pub(crate) fn retyped_id(fingerprint: Fingerprint, markers: &[Variable]) -> StatementId {
+    // No text begins with such a byte.
+    let mut hash = Md5::new().chain_update([0xfe]).chain_update(fingerprint);
+    for marker in markers {
+        hash.update(wire_type(&marker.ty));
+        hash.update([0xff]);
+    }
     hash.finalize().into()
 }
 

@@ -29,6 +29,7 @@ fn used(system_cache: &SystemTableCache) -> (usize, usize) {
     let details = [
         system::messina_aggregates::TABLE.id(),
         system::messina_constraints::TABLE.id(),
+        system::messina_former_tables::TABLE.id(),
         system::messina_keyspace_annotations::TABLE.id(),
         system::messina_table_annotations::TABLE.id(),
     ];

@@ -31,7 +31,7 @@ use super::capture::captured_table;
 use super::conversion::conversion_rows;
 use super::draft::{Draft, Proposal};
 use super::migration::{self, check_not_copying};
-use super::renames::{check_name, check_renames};
+use super::renames::{check_name, check_renames, rename_rows};
 use super::restores::Marking;
 use super::role_ids::with_role_ids;
 use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
@@ -104,6 +104,10 @@ impl Proposer for Ids<'_> {
     fn ends_restore(&self, before: &Table, after: &Table) -> bool {
         self.state.restore_of(before).is_some()
             && self.marking.restore_after(Some(before), after).is_none()
+    }
+
+    fn was_renamed(&self, keyspace: &str, name: &str) -> bool {
+        self.state.was_renamed(keyspace, name)
     }
 
     fn adds_missing_replicas(&self) -> bool {
@@ -661,6 +665,7 @@ fn schema_change(
 ) -> Result<Proposal, Group0Error> {
     let outcome = ChangeOutcome {
         done: delta.done.clone(),
+        schema: Some(delta.schema.clone()),
         warnings: delta.warnings.clone(),
         ..ChangeOutcome::default()
     };
@@ -670,7 +675,7 @@ fn schema_change(
     check_replication_change(state, &delta.keyspaces)?;
     let at = write_time(state_id);
     let mut draft = Draft {
-        rows: rows_of_delta(&delta, at),
+        rows: rows_of_delta(&delta, at).and(rename_rows(&delta, state, at)?),
         schema: Some(delta.schema.clone()),
         budget: Budget::Schema,
         outcome,

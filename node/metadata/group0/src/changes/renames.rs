@@ -1,9 +1,11 @@
-//! What the cluster must allow before a table or a column is renamed.
+//! What the cluster must allow before a table or a column is renamed, and the rows that follow a rename.
 
 use cql_schema::{Delta, Diff, SchemaError, Table};
-use cql_types::TableId;
-use node_cluster::{ClusterFeature, ClusterState};
+use cql_types::{TableId, WriteTime};
+use node_cluster::{ClusterFeature, ClusterState, former_table_rows};
 use node_env::injected_bug;
+use system_tables::system::messina_indexes;
+use system_tables::{Change, Group0};
 
 use crate::error::Group0Error;
 use crate::features::require;
@@ -41,6 +43,28 @@ fn needs_feature(before: &Table, after: &Table) -> bool {
         both.is_some_and(|(old, new)| old.name != new.name)
     };
     before.renames != after.renames || indexed.any(is_renamed)
+}
+
+/// The rows that go by the names of tables, and that the schema does not have.
+pub(super) fn rename_rows(
+    delta: &Delta,
+    state: &ClusterState,
+    at: WriteTime,
+) -> Result<Change<Group0>, Group0Error> {
+    let mut rows = former_table_rows(delta, state, at)?;
+    for diff in &delta.tables {
+        if let Diff::Updated { before, after } = diff
+            && before.name != after.name
+            && let Some(reason) = state.index_build_failure(before)
+        {
+            let key = messina_indexes::Key {
+                keyspace_name: after.keyspace.to_string(),
+                table_name: after.name.to_string(),
+            };
+            rows.add(messina_indexes::set_build_failure(&key, &reason, at));
+        }
+    }
+    Ok(rows)
 }
 
 /// Rejects a statement that was planned before its table was renamed, because its name may mean another table by now.

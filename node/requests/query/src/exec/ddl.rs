@@ -111,7 +111,7 @@ impl DdlExecutor {
             check_not_staging(change).map_err(|error| failure::invalid(error.message))?;
         }
         let is_about_access = matches!(statement, Group0Statement::Access(_));
-        let build = NewBuild::of(&statement, login.as_ref());
+        let mut build = None;
         let converted = conversion::converted_table(&statement, &coordinator.state());
         let before = coordinator.local_shards().state().schema.clone();
         // A step of a recovery, which changes only this node.
@@ -121,12 +121,16 @@ impl DdlExecutor {
             Group0Statement::Schema(mut change) => {
                 set_default_class(&mut change, self.clients.policy.load().defaults_to_sai);
                 let dropped = dropped_tables(&change, &coordinator.local_shards().state().schema);
-                let change = self
+                let author = self.author(login.clone());
+                let proposal = self
                     .group0
-                    .change_schema(change, self.author(login), description);
-                log.follow(self.change_schema(dropped, change))
-                    .await
-                    .map_err(failed)?
+                    .change_schema(change.clone(), author, description);
+                let committed = log.follow(self.change_schema(dropped, proposal)).await;
+                let outcome = committed.map_err(failed)?;
+                if let Some(schema) = &outcome.schema {
+                    build = NewBuild::of(&change, schema, login.as_ref());
+                }
+                outcome
             }
             Group0Statement::Truncate(table, timeout) => {
                 let name = Some(Arc::clone(&table.name));
@@ -155,9 +159,10 @@ impl DdlExecutor {
         outcome.warnings.extend(self.audit_warnings(&before));
         self.await_agreement(is_about_access, &mut outcome).await;
         if let Some(build) = build {
-            outcome.warnings.extend(match &outcome.done {
-                Some(done) => Box::pin(build.wait(coordinator, &self.group0, done, text)).await?,
-                None => Box::pin(build.wait_for_existing(coordinator, &self.group0, text)).await?,
+            outcome.warnings.extend(if outcome.done.is_some() {
+                Box::pin(build.wait(coordinator, &self.group0, text)).await?
+            } else {
+                Box::pin(build.wait_for_existing(coordinator, &self.group0, text)).await?
             });
         }
         if let Some(table) = converted {

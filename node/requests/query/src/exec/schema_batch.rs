@@ -229,7 +229,7 @@ impl SchemaBatchRequest {
         }
         findings.dropped.extend(dropped_tables(&change, &schema));
         findings.keyspaces.insert(change.subject().0.to_owned());
-        let build = NewBuild::of_change(&change, login);
+        let build = NewBuild::of(&change, &schema, login);
         let (is_change, preview) = offload.run(move || (preview.add(&change), preview)).await?;
         if !is_change.map_err(|error| part.failure(&error, text))? {
             findings.existing.extend(build);

@@ -2,13 +2,11 @@
 //!
 //! Only here is a unique index given up, and its CREATE then fails. One whose CREATE has succeeded stays, whatever its build finds.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_protocol::ErrorBody;
-use cql_schema::{
-    Change, Column, DropIndex, FailedBuild, Index, IndexedColumn, SchemaChange, Table,
-};
+use cql_schema::{Change, Column, CreateIndex, DropIndex, FailedBuild, Index, Schema, Table};
 use cql_syntax::Permission;
 use cql_types::TableId;
 use node_auth::{Login, User};
@@ -18,7 +16,6 @@ use node_env::Deadline;
 use node_group0::{Author, Group0Error, Group0Handle};
 
 use crate::failure;
-use crate::statement::Group0Statement;
 
 /// How long CREATE waits for a build.
 const SHORT_BUILD: Duration = Duration::from_secs(1);
@@ -36,43 +33,47 @@ const VIOLATED: &str = "Rows violate the unique index, so it is not built and ca
 
 const NAME_TAKEN: &str = "No unique index was created, because another index has its name; drop that one, or choose another name";
 
-/// The build that a statement begins.
+/// The build that a statement begins. It goes by IDs and numbers, because names may change while the statement waits.
 pub(in crate::exec) struct NewBuild {
-    /// The columns, if it is of a unique index.
-    unique: Vec<IndexedColumn>,
-    ignores_case: bool,
-    /// The keyspace and the table, if it is of an index.
-    indexed: Option<(String, String)>,
+    /// The new table or view, or the table of the index.
+    table: TableId,
+    is_index: bool,
+    is_unique: bool,
+    /// The number of the unique index; `None` if another index had its name.
+    number: Option<u32>,
     login: Option<Login>,
-    /// The number of the unique index, once it was found. Its columns may be renamed during the wait.
-    number: OnceLock<u32>,
 }
 
 impl NewBuild {
-    pub(super) fn of(statement: &Group0Statement, login: Option<&Login>) -> Option<Self> {
-        let Group0Statement::Schema(change) = statement else {
+    /// The build of a statement, in the schema that it has left or found.
+    pub(in crate::exec) fn of(
+        change: &Change,
+        schema: &Schema,
+        login: Option<&Login>,
+    ) -> Option<Self> {
+        let (table, index) = if let Change::CreateIndex(create) = change {
+            (schema.table(&create.keyspace, &create.table)?, Some(create))
+        } else if let Change::CreateView(create) = change {
+            (schema.table(&create.keyspace, &create.name)?, None)
+        } else if let Change::CreateTable(create) = change
+            && create.copies.indexes
+        {
+            (schema.table(&create.keyspace, &create.name)?, None)
+        } else {
             return None;
         };
-        Self::of_change(change, login)
+        let unique = index.filter(|create| !create.unique.is_empty());
+        Some(Self {
+            table: table.id,
+            is_index: index.is_some(),
+            is_unique: unique.is_some(),
+            number: unique.and_then(|create| unique_number(create, table)),
+            login: login.cloned(),
+        })
     }
 
-    pub(in crate::exec) fn of_change(change: &Change, login: Option<&Login>) -> Option<Self> {
-        let (unique, indexed) = if let Change::CreateIndex(create) = change {
-            let table = (create.keyspace.clone(), create.table.clone());
-            (create.unique.clone(), Some(table))
-        } else {
-            let copies_indexes =
-                matches!(change, Change::CreateTable(create) if create.copies.indexes);
-            (copies_indexes || matches!(change, Change::CreateView(_)))
-                .then_some((Vec::new(), None))?
-        };
-        Some(Self {
-            unique,
-            ignores_case: matches!(change, Change::CreateIndex(create) if create.ignores_case()),
-            indexed,
-            login: login.cloned(),
-            number: OnceLock::new(),
-        })
+    fn table_in(&self, state: &ClusterState) -> Option<Arc<Table>> {
+        state.schema.table_by_id(self.table).cloned()
     }
 
     /// As [`Self::wait`], for a statement that has done nothing. Its client must not wrongly take the values for unique.
@@ -85,18 +86,13 @@ impl NewBuild {
         group0: &Group0Handle,
         text: &str,
     ) -> Result<Option<String>, ErrorBody> {
-        let Some((keyspace, name)) = self.indexed.as_ref().filter(|_| !self.unique.is_empty())
-        else {
-            return Ok(None);
-        };
-        let table_in = follow_table(coordinator, keyspace, Some(name.as_str()));
-        if table_in(&coordinator.local_shards().state())
-            .is_some_and(|table| self.index(&table).is_none())
-        {
-            return Ok(Some(NAME_TAKEN.to_owned()));
+        if self.number.is_none() {
+            return Ok(self.is_unique.then(|| NAME_TAKEN.to_owned()));
         }
         let in_first_build = |state: &ClusterState| {
-            let id = table_in(state).and_then(|table| self.index(&table)?.table);
+            let id = self
+                .table_in(state)
+                .and_then(|table| self.index(&table)?.table);
             id.filter(|id| !state.is_view_built(*id) && state.view_rebuild(*id).is_none())
         };
         let has_ended = |state: &ClusterState| in_first_build(state).is_none();
@@ -104,7 +100,10 @@ impl NewBuild {
             .run(coordinator.await_state(has_ended))
             .await;
         let state = coordinator.local_shards().state();
-        if let Some(table) = table_in(&state).filter(|table| self.index(table).is_none()) {
+        if let Some(table) = self
+            .table_in(&state)
+            .filter(|table| self.index(table).is_none())
+        {
             return Err(failure::invalid(self.failure(&state, &table)));
         }
         let Some(index) = in_first_build(&state) else {
@@ -122,17 +121,15 @@ impl NewBuild {
         &self,
         coordinator: &Coordinator,
         group0: &Group0Handle,
-        done: &SchemaChange,
         text: &str,
     ) -> Result<Option<String>, ErrorBody> {
-        let table_in = follow_table(coordinator, &done.keyspace, done.name.as_deref());
         let has_ended = |state: &ClusterState| {
-            table_in(state).is_none_or(|table| {
+            self.table_in(state).is_none_or(|table| {
                 self.has_ended(state, &table) || self.violated(state, &table).is_some()
             })
         };
         let awaits_restore = |state: &ClusterState| {
-            let table = table_in(state)?;
+            let table = self.table_in(state)?;
             let base = table.view.as_ref().map_or(table.id, |view| view.base);
             let views = state.schema.table_by_id(base)?.views();
             let is_waiting =
@@ -142,9 +139,11 @@ impl NewBuild {
         if awaits_restore(&coordinator.local_shards().state()) == Some(true) {
             return Ok(Some(AWAITS_RESTORE.to_owned()));
         }
-        let is_strong = table_in(&coordinator.local_shards().state()).is_some_and(|table| {
-            table.is_strongly_consistent && (table.view.is_some() || !self.unique.is_empty())
-        });
+        let is_strong = self
+            .table_in(&coordinator.local_shards().state())
+            .is_some_and(|table| {
+                table.is_strongly_consistent && (table.view.is_some() || self.is_unique)
+            });
         let deadline = Deadline::after(if is_strong {
             SHORT_STRONG_BUILD
         } else {
@@ -158,7 +157,8 @@ impl NewBuild {
         let mut goes_on = waited.is_err();
         let violated = {
             let state = coordinator.local_shards().state();
-            table_in(&state).and_then(|table| self.violated(&state, &table))
+            self.table_in(&state)
+                .and_then(|table| self.violated(&state, &table))
         };
         if let Some((table, drop)) = violated {
             let given_up = give_up(coordinator, group0, table, drop).await;
@@ -174,8 +174,8 @@ impl NewBuild {
             .wait(|state| state.newest_change())
             .await;
         let state = coordinator.local_shards().state();
-        match table_in(&state) {
-            Some(table) if !self.unique.is_empty() && self.index(&table).is_none() => {
+        match self.table_in(&state) {
+            Some(table) if self.is_unique && self.index(&table).is_none() => {
                 Err(failure::invalid(self.failure(&state, &table)))
             }
             Some(_) | None => Ok(None),
@@ -184,18 +184,8 @@ impl NewBuild {
 
     /// The new unique index, unless it is gone.
     fn index<'t>(&self, table: &'t Table) -> Option<&'t Index> {
-        if let Some(number) = self.number.get() {
-            return table.indexes().iter().find(|one| one.number == *number);
-        }
-        let columns = self.unique.iter().filter_map(|one| table.column(&one.name));
-        let columns = Vec::from_iter(columns.map(Column::id));
-        let found = table.indexes().iter().find(|index| {
-            index.is_unique()
-                && index.unique == columns
-                && index.ignores_case() == self.ignores_case
-        })?;
-        self.number.get_or_init(|| found.number);
-        Some(found)
+        let number = self.number?;
+        table.indexes().iter().find(|one| one.number == number)
     }
 
     /// The table of the new unique index and the change that drops it, if rows violate it. Those of a restore never drop it.
@@ -219,7 +209,7 @@ impl NewBuild {
         let is_built = |index: &Index| index.table.is_none_or(|id| state.is_view_built(id));
         match table.view {
             Some(_) => state.is_view_built(table.id),
-            None if table.is_strongly_consistent && self.indexed.is_some() => {
+            None if table.is_strongly_consistent && self.is_index => {
                 self.index(table).is_none_or(is_built)
             }
             None => table.indexes().iter().all(is_built),
@@ -227,7 +217,7 @@ impl NewBuild {
     }
 
     fn warning(&self, state: &ClusterState) -> &'static str {
-        if self.unique.is_empty() {
+        if !self.is_unique {
             VIEW_GOES_ON
         } else if state.builds_views_for_all() {
             UNIQUE_GOES_ON
@@ -251,15 +241,19 @@ impl NewBuild {
     }
 }
 
-/// Finds the table that has a name now in later states, also after a rename.
-fn follow_table(
-    coordinator: &Coordinator,
-    keyspace: &str,
-    name: Option<&str>,
-) -> impl Fn(&ClusterState) -> Option<Arc<Table>> + Copy + use<> {
-    let state = coordinator.local_shards().state();
-    let id = name.and_then(|name| Some(state.schema.table(keyspace, name)?.id));
-    move |state: &ClusterState| state.schema.table_by_id(id?).cloned()
+/// The number of the unique index that a statement asks for, if its table has one.
+fn unique_number(create: &CreateIndex, table: &Table) -> Option<u32> {
+    let columns = create
+        .unique
+        .iter()
+        .filter_map(|one| table.column(&one.name));
+    let columns = Vec::from_iter(columns.map(Column::id));
+    let found = table.indexes().iter().find(|index| {
+        index.is_unique()
+            && index.unique == columns
+            && index.ignores_case() == create.ignores_case()
+    });
+    found.map(|index| index.number)
 }
 
 /// Gives the views and global indexes of a schema batch their moment, and returns the warnings of the builds that go on.
