@@ -17,11 +17,8 @@ use futures_util::stream::FuturesUnordered;
 use tokio::sync::Semaphore;
 
 pub(crate) use self::attempt::{BEFORE_FINISH, BEFORE_HOLD};
-use self::coordinator::Coordinator;
+use self::coordinator::{Coordinator, TABLES_MAX};
 use crate::participant::Participant;
-
-/// So many tables are repaired for their conversions at once. One that waits does not count.
-const TABLES_MAX: usize = 8;
 
 /// Takes this node's part in all conversions, and coordinates them while it leads group 0; never ends.
 pub(crate) async fn run(local: &Participant) {

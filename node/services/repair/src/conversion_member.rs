@@ -30,8 +30,8 @@ const LAG_MAX: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// Between two looks at the builds of indexes.
 const BUILD_INTERVAL: Duration = Duration::from_millis(100);
-/// How long a round waits for the writes that a hold would have to wait for.
-const DELIVERY_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a round waits for builds and deliveries. Then it fails, so that operators see the reason.
+const WAIT_MAX: Duration = Duration::from_secs(10);
 /// So many Paxos values are finished at once.
 const SETTLEMENTS_MAX: usize = 16;
 
@@ -175,14 +175,19 @@ impl Conversions {
         let found = self.survey(node, id, &tables, share.is_urgent()).await?;
         // The other values still have their proposers.
         settle(node, id, found.abandoned).await?;
-        while !has_built_indexes(node, id) {
-            sleep(BUILD_INTERVAL).await;
-        }
+        let building = async {
+            while !has_built_indexes(node, id) {
+                sleep(BUILD_INTERVAL).await;
+            }
+        };
+        let built = Deadline::after(WAIT_MAX).run(building).await;
+        built
+            .map_err(|_| not_ready("has yet to build the indexes that replace the global ones"))?;
         check_views(node, &tables).await?;
         // The replica that has acknowledged a hinted write may have lost it since, and a converted table takes no hints.
         // A hint follows its tablet, so those for a node that is no replica now count too.
         let hinted = node.hints.delivered(node.env.clock.write_time(), &[]);
-        let hinted = Deadline::after(DELIVERY_TIMEOUT).run(hinted).await;
+        let hinted = Deadline::after(WAIT_MAX).run(hinted).await;
         hinted.map_err(|_| {
             let oldest = node.hints.delivered_until().into_iter();
             let target = oldest.min_by_key(|(_, time)| *time);
@@ -191,7 +196,7 @@ impl Conversions {
                 "has hints for {target} that it has not delivered yet"
             ))
         })?;
-        let delivered = Deadline::after(DELIVERY_TIMEOUT)
+        let delivered = Deadline::after(WAIT_MAX)
             .run(await_deliveries(node, &table, false))
             .await;
         delivered

@@ -10,14 +10,13 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use node_cluster::{ClusterFeature, ClusterState, Tablet, TokenRanges};
 use node_env::Deadline;
-use node_env::spawn::offload;
 
 use crate::context::RepairContext;
 use crate::error::{NodeError, RepairError};
 use crate::local_session::{hosts_of, stored_ranges};
 use crate::message::Tokens;
 use crate::tasks::{
-    Assignment, Purpose, RepairScope, RepairTask, SessionOutcome, TabletChoice, is_automatic,
+    Assignment, RepairScope, RepairTask, SessionOutcome, TabletChoice, is_automatic,
 };
 
 /// The times of so many tablets fit into any group 0 command.
@@ -118,7 +117,7 @@ impl Spread {
         }
         // Each session gets at least a chunk a second, or its pauses would be cut short.
         let limit = (node.options)().bytes_per_second;
-        if limit > 0 && task.job.purpose != Purpose::UrgentConversion {
+        if limit > 0 && !task.job.is_urgent() {
             let chunks = u32::try_from(limit / node.chunk_bytes().max(1)).unwrap_or(u32::MAX);
             sessions = sessions.min(chunks.max(1));
         }
@@ -129,8 +128,8 @@ impl Spread {
     async fn session_tablets(
         self,
         node: &RepairContext,
-        state: &ClusterState,
-        table: TableId,
+        task: &RepairTask,
+        (state, table): (&ClusterState, TableId),
         groups: &Groups,
     ) -> usize {
         let (tablets, sessions) = (groups.values().flatten(), self.sessions as usize);
@@ -145,7 +144,8 @@ impl Spread {
         });
         let storage = node.storage.for_repair();
         let estimate = move || sample.map_or(0, |range| storage.approximate_bytes(range));
-        let bytes = offload(&node.env.spawn, "estimate a tablet", estimate).await;
+        let is_urgent = task.job.is_urgent();
+        let bytes = node.offload(is_urgent, "estimate a tablet", estimate).await;
         let filling = (SESSION_CHUNKS_MIN * node.chunk_bytes()).div_ceil(bytes.unwrap_or(0).max(1));
         even.max(length_usize(filling))
             .clamp(1, SESSION_TABLETS_MAX)
@@ -160,7 +160,9 @@ async fn run_sessions(
     groups: &Groups,
 ) -> Vec<(Vec<Tokens>, SessionOutcome)> {
     let spread = Spread::of(node, state, task, groups);
-    let tablets = spread.session_tablets(node, state, table.id, groups).await;
+    let tablets = spread
+        .session_tablets(node, task, (state, table.id), groups)
+        .await;
     let mut sessions: Vec<(usize, &Vec<HostId>, &[Tokens])> = Vec::new();
     for (replicas, ranges) in groups {
         let cut = ranges.chunks(tablets).enumerate();
@@ -263,7 +265,7 @@ pub(crate) async fn repair_table(
                 return Err(lasting.unwrap_or(error));
             }
             task.set_waiting(Some(error.to_string()));
-            let is_urgent = task.job.purpose == Purpose::UrgentConversion;
+            let is_urgent = task.job.is_urgent();
             tokio::time::sleep(if is_urgent {
                 URGENT_RETRY_INTERVAL
             } else {

@@ -105,7 +105,7 @@ impl<'s> Session<'s> {
                 restores: false,
                 serves_restore: false,
                 converts: task.job.purpose != Purpose::Repair,
-                is_urgent: task.job.purpose == Purpose::UrgentConversion,
+                is_urgent: task.job.is_urgent(),
             },
             parallelism: 1,
             hosts: Vec::new(),

@@ -139,6 +139,11 @@ impl RepairJob {
         }
     }
 
+    /// Whether clients may be waiting for it, so that it takes no pauses and no nice threads.
+    pub(crate) fn is_urgent(&self) -> bool {
+        self.purpose == Purpose::UrgentConversion
+    }
+
     /// How far it is.
     #[must_use]
     pub fn progress(&self) -> RepairProgress {

@@ -464,6 +464,46 @@ fn it_waits_for_hints_and_for_the_checks_of_views() {
 }
 
 #[test]
+fn it_says_that_it_waits_for_its_turn() {
+    run(1, async {
+        let cluster = Cluster::new(1, 1, TABLE).await;
+        let member = cluster.node(1);
+        member.inject(BEFORE_HOLD, HOLD);
+        let others = (0..8).map(|number| {
+            let table = format!("k.u{number}");
+            format!(
+                "CREATE TABLE {table} (p int PRIMARY KEY); {};",
+                CONVERT.replace("k.t", &table)
+            )
+        });
+        let batch = format!(
+            "BEGIN SCHEMA BATCH {} APPLY BATCH",
+            String::from_iter(others)
+        );
+        member.run(One, &batch).await;
+        let warnings = member.warnings(CONVERT).await;
+        assert!(
+            warnings.contains("8 other tables are being converted"),
+            "{warnings}"
+        );
+        release(&cluster, BEFORE_HOLD);
+        await_conversion(&cluster).await;
+    });
+}
+
+#[test]
+fn it_says_that_it_holds_requests() {
+    run(1, async {
+        let cluster = Cluster::new(1, 1, TABLE).await;
+        let state = conversion(convert_until(&cluster, BEFORE_FINISH).await).await;
+        assert!(
+            state.starts_with("waiting: it holds the requests"),
+            "{state}"
+        );
+    });
+}
+
+#[test]
 fn it_warns_of_batches_with_another_table() {
     run(1, async {
         let cluster = Cluster::new(1, 1, TABLE).await;

@@ -6,6 +6,9 @@ use system_tables::system::table_conversions::{Key, Row, insert};
 
 use super::view::{NodeView, Rows, RowsResult};
 
+const HELD: &str =
+    "it holds the requests of the table until a majority of group 0 commits its last step";
+
 pub(super) fn add_rows(node: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     let state = &node.state;
     for table in state.schema.tables() {
@@ -15,7 +18,10 @@ pub(super) fn add_rows(node: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
             continue;
         }
         let tablets = length_u32(state.tablets_to_convert(table));
-        let reason = conversion.and_then(|one| one.reason.clone());
+        let reason = conversion.and_then(|one| {
+            let held = || one.holds_writes().then(|| HELD.to_owned());
+            one.reason.clone().or_else(held)
+        });
         let done = conversion.map_or(0, |one| one.tablets_done).min(tablets);
         let (name, done) = match conversion.map(|one| one.stage) {
             Some(ConversionStage::Done) => ("done", tablets),

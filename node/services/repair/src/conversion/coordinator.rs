@@ -21,6 +21,8 @@ use crate::error::{NodeError, RepairError};
 use crate::message::{ConvertStep, RoundReport, Step};
 use crate::participant::Participant;
 
+/// So many tables are repaired for their conversions at once. One that waits does not count.
+pub(super) const TABLES_MAX: usize = 8;
 /// Between two looks at who leads, and at an obstacle.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// After a failure, which may have held writes.
@@ -86,6 +88,8 @@ pub(super) struct Coordinator<'p> {
     hold_time: Duration,
     slow_attempts: u32,
     failures: u32,
+    /// Why the last round or attempt has failed.
+    failure: Option<String>,
 }
 
 /// Sends the steps of a conversion to all nodes.
@@ -140,6 +144,7 @@ impl<'p> Coordinator<'p> {
             hold_time: HOLD_TIME,
             slow_attempts: 0,
             failures: 0,
+            failure: None,
         }
     }
 
@@ -182,6 +187,7 @@ impl<'p> Coordinator<'p> {
     /// Releases the writes and records the cause. Returns how long to wait.
     async fn handle(&mut self, setback: Setback) -> Result<Duration, Group0Error> {
         let (node, id) = (self.members.node(), self.members.table());
+        self.failure = None;
         let reason = match setback {
             Setback::Superseded => {
                 if self.leads() {
@@ -210,6 +216,7 @@ impl<'p> Coordinator<'p> {
             Setback::Failed(reason) => reason,
         };
         tracing::info!(table = %id, reason, "the conversion of a table has not ended; retrying");
+        self.failure = Some(reason.clone());
         self.report(0, Some(reason)).await?;
         self.failures += 1;
         let backoff = BACKOFF.without_jitter(self.failures - 1);
@@ -252,13 +259,12 @@ impl<'p> Coordinator<'p> {
     }
 
     async fn convert(&self, turns: &Semaphore) -> Result<(), Setback> {
-        let (state, _) = self.check()?;
-        let conversion = state.conversion(self.members.table());
-        // The reason stays until a round gets anywhere, so that it does not flicker.
-        self.report(0, conversion.and_then(|one| one.reason.clone()))
-            .await?;
-        drop(state);
-        let _turn = turns.acquire().await;
+        self.check()?;
+        let _turn = turns.try_acquire().map_err(|_| {
+            Setback::Obstacle(format!("{TABLES_MAX} other tables are being converted"))
+        })?;
+        // The reason of a failure stays until a round gets anywhere, so that it does not flicker.
+        self.report(0, self.failure.clone()).await?;
         let (mut last, mut is_urgent) = (self.round(false).await?, false);
         loop {
             // Each round repairs what was written during the one before. One that is throttled may not gain on the writes.

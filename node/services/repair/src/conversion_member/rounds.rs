@@ -35,7 +35,7 @@ impl Share {
     }
 
     pub(super) fn is_urgent(&self) -> bool {
-        self.task.job.purpose == Purpose::UrgentConversion
+        self.task.job.is_urgent()
     }
 
     pub(super) async fn repair(&self, node: &RepairContext) -> Result<(), NodeError> {
