@@ -139,7 +139,9 @@ impl HintManager {
                 Ok(None) => sleep(RETRY_INTERVAL).await,
                 Err(error) => {
                     self.counters.hint_send_errors.add(1);
-                    if !std::mem::replace(&mut is_failing, true) {
+                    if std::mem::replace(&mut is_failing, true) {
+                        tracing::debug!(node = %queue.target, %error, "failed again to replay hints; retrying");
+                    } else {
                         tracing::info!(node = %queue.target, %error, "failed to replay hints; retrying");
                     }
                     sleep(RETRY_INTERVAL).await;
