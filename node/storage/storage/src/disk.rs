@@ -14,6 +14,8 @@
 //! * The reserve covers a flush of all unflushed rows and the rewrite of one data file, unless that exceeds a quarter of the disk.
 //! * It is lent to flushes, to the commit log, to snapshots' records, and to compaction steps that free what they write. Deletes and
 //!   Raft entries may use up half of it.
+//! * It takes back a compaction step's loan when the step ends, and the space of old logs when they are removed, because another
+//!   program may take whatever stays free.
 //! * Its last part, the floor, is lent only to snapshots' records, so retries of other writes cannot hand all of it to another program.
 //! * The state follows from the sizes alone, so the node accepts writes again as soon as there is space.
 
@@ -29,6 +31,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU8, AtomicU64};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use node_env::{Env, Files, NodeClock, Waker};
 use parking_lot::Mutex;
@@ -195,14 +198,17 @@ impl DiskSpace {
     /// Lends from the reserve until so many bytes can be written to the data directory, down to its floor. Blocks.
     pub fn make_room(&self, bytes: u64) {
         if self.has_reserve() {
-            let records_bytes = RECORDS_BYTES + self.data_bytes.load(Relaxed) / MANIFEST_SHARE;
-            // A running compaction step counts on free space too.
-            let others_bytes = records_bytes + self.loan_bytes.load(Relaxed);
-            self.lend(&self.data, bytes.saturating_add(others_bytes), Floor::Kept);
+            self.lend(&self.data, self.needed_bytes(bytes), Floor::Kept);
         }
     }
 
-    /// The same for a small file that a statement waits for, which may also take the floor. Blocks.
+    /// The free space that a write of so many bytes needs. A running compaction step counts on free space too.
+    fn needed_bytes(&self, bytes: u64) -> u64 {
+        let records_bytes = RECORDS_BYTES + self.data_bytes.load(Relaxed) / MANIFEST_SHARE;
+        bytes.saturating_add(records_bytes + self.loan_bytes.load(Relaxed))
+    }
+
+    /// As [`DiskSpace::make_room`], for a small file that a statement waits for, which may also take the floor. Blocks.
     pub fn make_room_for_record(&self, bytes: u64) {
         if self.has_reserve() {
             self.make_room(bytes);
@@ -231,6 +237,20 @@ impl DiskSpace {
         if self.has_reserve() {
             let free_bytes = self.data.lock().known_free_bytes(&*self.files);
             self.make_room(bytes.max(free_bytes.saturating_mul(2)));
+        }
+    }
+
+    /// Refills the reserve of the data directory with the space of files that were just removed. Blocks.
+    pub(crate) fn files_removed(&self) {
+        if self.has_reserve() {
+            self.refill(&mut self.data.lock(), self.clock.monotonic());
+        }
+    }
+
+    fn refill(&self, reserve: &mut ReserveFile, now: Duration) {
+        if let Some(sizes) = self.sizes(reserve) {
+            let kept_bytes = sizes.margin() + sizes.unflushed + self.loan_bytes.load(Relaxed);
+            reserve.refill(&*self.files, kept_bytes, now);
         }
     }
 

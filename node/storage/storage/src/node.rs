@@ -459,8 +459,9 @@ impl Node {
     ) -> Result<(), StorageError> {
         let files = Arc::clone(&self.env.files);
         let folder = self.options.log_directory.clone();
+        let disk = Arc::clone(&self.disk);
         let changed = offload(&self.env.spawn, "old logs", move || {
-            change(&*files, &folder)
+            change(&*files, &folder).inspect(|()| disk.files_removed())
         });
         Ok(changed.await??)
     }

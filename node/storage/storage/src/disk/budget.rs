@@ -14,6 +14,8 @@ pub(crate) struct Budget<'a> {
     sizes: Sizes,
     /// The step has borrowed this much, which the disk counts among the loans of all steps.
     loan_bytes: Cell<u64>,
+    /// What the reserve file has given up for the step. The rest of the loan was free already.
+    released_bytes: Cell<u64>,
 }
 
 impl<'a> Budget<'a> {
@@ -22,6 +24,7 @@ impl<'a> Budget<'a> {
             disk,
             sizes,
             loan_bytes: Cell::new(0),
+            released_bytes: Cell::new(0),
         }
     }
 }
@@ -53,19 +56,29 @@ impl backend::DiskBudget for Budget<'_> {
             disk.spare_before_loan_bytes
                 .fetch_max(self.sizes.spare(), Relaxed);
         }
+        let held_bytes = disk.data.lock().held_bytes();
         // A flush that has begun counts on free space too.
         disk.make_room(self.sizes.unflushed);
+        let released_bytes = held_bytes.saturating_sub(disk.data.lock().held_bytes());
+        self.released_bytes.update(|sum| sum + released_bytes);
     }
 }
 
 impl Drop for Budget<'_> {
     fn drop(&mut self) {
-        if self.loan_bytes.get() > 0 {
-            self.disk
-                .loan_bytes
-                .fetch_sub(self.loan_bytes.get(), Relaxed);
-            self.disk.wake_watcher();
+        let (disk, loan_bytes) = (self.disk, self.loan_bytes.get());
+        if loan_bytes == 0 {
+            return;
         }
+        disk.loan_bytes.fetch_sub(loan_bytes, Relaxed);
+        let repaid_bytes = self.released_bytes.get().min(loan_bytes);
+        if repaid_bytes > 0 {
+            // A refill would leave the loan free as part of the margin, where another program can take it after each step.
+            let mut reserve = disk.data.lock();
+            let kept_bytes = disk.needed_bytes(disk.unflushed_bytes.load(Relaxed));
+            reserve.take_back(&*disk.files, repaid_bytes, kept_bytes);
+        }
+        disk.wake_watcher();
     }
 }
 
@@ -77,7 +90,38 @@ mod tests {
     use node_env::spawn::SimSpawnOptions;
 
     use super::*;
+    use crate::disk::RECORDS_BYTES;
     use crate::options::{Reserve, StorageOptions};
+
+    const MIB: u64 = 1 << 20;
+
+    #[test]
+    fn another_program_gets_no_loan_of_a_step_that_has_ended() {
+        run(async {
+            let mut machine = SimMachine::new(1, SimSpawnOptions::default());
+            let options = StorageOptions {
+                reserve: Reserve::Fixed(16 * MIB),
+                ..StorageOptions::new("/", 2)
+            };
+            let disk = DiskSpace::open(&machine.boot(), &options);
+            let leave_free = |bytes| machine.files.set_quota(Some(machine.files.used() + bytes));
+            let held_bytes = || disk.data.lock().held_bytes();
+            disk.data.lock().wanted_bytes = 16 * MIB;
+            disk.files_removed();
+            for step in 0..4 {
+                leave_free(0);
+                let before = 16 * MIB - step * RECORDS_BYTES;
+                let budget = disk.budget().unwrap();
+                budget.borrow(3 * MIB);
+                assert_eq!(held_bytes(), before - RECORDS_BYTES - 3 * MIB);
+                drop(budget);
+                assert_eq!(held_bytes(), before - RECORDS_BYTES);
+            }
+            leave_free(8 * MIB);
+            disk.files_removed();
+            assert_eq!(held_bytes(), 16 * MIB);
+        });
+    }
 
     #[test]
     fn a_step_that_ends_leaves_the_loans_of_the_others() {

@@ -10,7 +10,7 @@ use node_env::{File, FileError, FileErrorKind, Files, SyncPoint};
 /// An empty file has nothing to sync.
 const SYNC_RESERVE: SyncPoint = SyncPoint("reserve.file");
 
-/// What was lent is not taken back sooner: its borrower may not have written yet.
+/// The space that a borrower has asked for stays free for so long: it may not have written yet.
 const LOAN_TIME: Duration = Duration::from_secs(5);
 
 /// The floor is this part of a reserve. Compactions never count on twice as much.
@@ -32,6 +32,8 @@ pub(super) struct ReserveFile {
     pub(super) wanted_bytes: u64,
     /// On the monotonic clock.
     lent_until: Duration,
+    /// The most free space that a borrower counts on until then.
+    promised_bytes: u64,
     /// It could not grow although the file system shows free space, as under a quota.
     is_over_quota: bool,
     has_warned: bool,
@@ -46,6 +48,7 @@ impl ReserveFile {
             held_bytes: 0,
             wanted_bytes: 0,
             lent_until: Duration::ZERO,
+            promised_bytes: 0,
             is_over_quota: false,
             has_warned: false,
             is_free_space_unknown: false,
@@ -96,6 +99,7 @@ impl ReserveFile {
             Floor::Lent => 0,
         };
         let lendable_bytes = self.held_bytes.saturating_sub(floor_bytes);
+        self.promised_bytes = self.promised_bytes(now).max(bytes);
         if missing_bytes > 0 {
             self.lent_until = now + LOAN_TIME;
             self.resize(files, self.held_bytes - missing_bytes.min(lendable_bytes));
@@ -103,14 +107,27 @@ impl ReserveFile {
         missing_bytes <= lendable_bytes
     }
 
-    /// Approaches its wanted size, as far as that leaves `kept_bytes` free.
-    pub(super) fn refill(&mut self, files: &dyn Files, kept_bytes: u64, now: Duration) {
+    /// The free space that its borrowers count on.
+    pub(super) fn promised_bytes(&self, now: Duration) -> u64 {
         if now < self.lent_until {
-            return;
+            self.promised_bytes
+        } else {
+            0
         }
-        self.is_over_quota = false;
-        let free_bytes = self.known_free_bytes(files);
-        let most_bytes = self.held_bytes + free_bytes.saturating_sub(kept_bytes);
+    }
+
+    /// Approaches its wanted size, as far as that leaves `kept_bytes` free, and what borrowers count on.
+    pub(super) fn refill(&mut self, files: &dyn Files, kept_bytes: u64, now: Duration) {
+        // Under a quota, the file system does not tell how much would be left for the borrowers.
+        self.is_over_quota &= now < self.lent_until;
+        let kept_bytes = kept_bytes.max(self.promised_bytes(now));
+        self.take_back(files, u64::MAX, kept_bytes);
+    }
+
+    /// Grows by at most `bytes` towards its wanted size, as far as that leaves `kept_bytes` free.
+    pub(super) fn take_back(&mut self, files: &dyn Files, bytes: u64, kept_bytes: u64) {
+        let spare_bytes = self.known_free_bytes(files).saturating_sub(kept_bytes);
+        let most_bytes = self.held_bytes + bytes.min(spare_bytes);
         self.resize(files, self.wanted_bytes.min(most_bytes));
     }
 
@@ -128,7 +145,11 @@ impl ReserveFile {
         });
         match resized {
             Ok(()) => self.held_bytes = bytes,
-            Err(error) if error.is_full() => self.is_over_quota = true,
+            Err(error) if error.is_full() => {
+                // If the space is gone, another writer was quicker.
+                let growth_bytes = bytes.saturating_sub(self.held_bytes);
+                self.is_over_quota |= self.known_free_bytes(files) >= growth_bytes;
+            }
             // The space that it lacks is then kept free instead.
             Err(error) if !std::mem::replace(&mut self.has_warned, true) => {
                 tracing::warn!(%error, "failed to resize the disk reserve; other programs can take its space");
@@ -163,5 +184,51 @@ mod tests {
         assert_eq!(reserve.known_free_bytes(&files), 0);
         assert!(reserve.lend(&files, 400, Floor::Kept, Duration::ZERO));
         assert_eq!(reserve.held_bytes(), 600);
+    }
+
+    /// A reserve of 1,000 bytes on a disk without free space.
+    fn on_full_disk() -> (SimFiles, ReserveFile) {
+        let files = SimFiles::new();
+        let mut reserve = ReserveFile::new(Path::new("/"), "reserve");
+        reserve.wanted_bytes = 1_000;
+        reserve.refill(&files, 0, Duration::ZERO);
+        files.set_quota(Some(files.used()));
+        (files, reserve)
+    }
+
+    #[test]
+    fn a_loan_keeps_only_its_own_space_out_of_the_reserve() {
+        let (files, mut reserve) = on_full_disk();
+        for bytes in [400, 100] {
+            assert!(reserve.lend(&files, bytes, Floor::Kept, Duration::ZERO));
+        }
+        reserve.refill(&files, 0, Duration::ZERO);
+        assert_eq!(reserve.held_bytes(), 600);
+        files.set_quota(Some(files.used() + 400 + 300));
+        reserve.refill(&files, 0, Duration::ZERO);
+        assert_eq!(reserve.held_bytes(), 900);
+        reserve.refill(&files, 0, LOAN_TIME);
+        assert_eq!(reserve.held_bytes(), 1_000);
+    }
+
+    #[test]
+    fn a_loan_under_a_quota_is_not_taken_back_early() {
+        let (files, mut reserve) = on_full_disk();
+        files.set_quota(None);
+        reserve.is_over_quota = true;
+        assert!(reserve.lend(&files, 400, Floor::Kept, Duration::ZERO));
+        reserve.refill(&files, 0, Duration::ZERO);
+        assert_eq!(reserve.held_bytes(), 600);
+        reserve.refill(&files, 0, LOAN_TIME);
+        assert_eq!(reserve.held_bytes(), 1_000);
+    }
+
+    #[test]
+    fn space_that_another_writer_took_first_is_no_sign_of_a_quota() {
+        let (files, mut reserve) = on_full_disk();
+        files.set_quota(Some(files.used() + 100));
+        reserve.resize(&files, 1_200);
+        assert_eq!(reserve.held_bytes(), 1_000);
+        assert_eq!(reserve.free_bytes(&files), Some(100));
     }
 }

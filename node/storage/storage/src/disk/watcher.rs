@@ -72,8 +72,7 @@ impl Watcher {
         let peak_bytes = disk.unflushed_peak_bytes.load(Relaxed);
         let needed_bytes = disk.reserve.of_data(sizes.data, peak_bytes);
         reserve.wanted_bytes = resized(sizes.wanted, needed_bytes, sizes.capacity());
-        let kept_bytes = sizes.margin() + sizes.unflushed + disk.loan_bytes.load(Relaxed);
-        reserve.refill(&*disk.files, kept_bytes, now);
+        disk.refill(&mut reserve, now);
         let sizes = disk.sizes(&reserve)?;
         let status = DiskStatus {
             state: sizes.state(self.state),
@@ -87,12 +86,14 @@ impl Watcher {
 
     /// Logs reuse their segments, so their disk is full only when they have had to borrow.
     fn look_at_log(&self, now: Duration) -> Option<DiskStatus> {
+        // Both directories may be on one disk.
+        let promised_bytes = self.disk.data.lock().promised_bytes(now);
         let (disk, mut reserve) = (&self.disk, self.disk.log.lock());
         reserve.find(&*disk.files);
         let capacity = reserve.free_bytes(&*disk.files)? + reserve.held_bytes();
         let needed_bytes = disk.reserve.of_log(disk.shards);
         reserve.wanted_bytes = resized(reserve.wanted_bytes, needed_bytes, capacity);
-        reserve.refill(&*disk.files, needed_bytes / 8, now);
+        reserve.refill(&*disk.files, promised_bytes.max(needed_bytes / 8), now);
         let (free_bytes, held_bytes) = (reserve.free_bytes(&*disk.files)?, reserve.held_bytes());
         let state = if free_bytes + held_bytes < reserve.wanted_bytes / 2 {
             DiskState::Exhausted
