@@ -170,7 +170,17 @@ impl<'r> ViewWriter<'r> {
 
     /// Applies a write that storage has admitted without its view updates.
     pub(super) async fn write(self, mutations: Vec<Mutation>) -> Result<Applied, ApplyError> {
-        let prepared = self.prepare_admitted(&mutations, Extent::Bounded).await?;
+        let backlog = &self.replica.view_backlog;
+        let mut prepared = self.prepare_admitted(&mutations, Extent::Bounded).await?;
+        // A page of hints has several frames. If the first ones made it refuse the last, they would do so in every retry.
+        while self.origin.level.is_none()
+            && prepared.derived.has_pending()
+            && backlog.is_memory_full()
+        {
+            drop(prepared);
+            backlog.await_memory().await;
+            prepared = Box::pin(self.admit(&mutations, Extent::Bounded)).await?;
+        }
         if !prepared.is_deferred()
             || self.origin.level.is_some()
             || injected_bug!(self.replica.store.bugs(), AcknowledgeDeferredDeletion)

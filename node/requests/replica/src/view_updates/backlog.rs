@@ -331,6 +331,18 @@ impl ViewBacklog {
         self.fraction() >= 1.0
     }
 
+    /// Whether it is full of updates that are being sent, which soon are delivered or move to the disk.
+    pub(crate) fn is_memory_full(&self) -> bool {
+        self.memory_bytes.get() >= self.memory_limit
+    }
+
+    /// Waits until its memory is not full.
+    pub(crate) async fn await_memory(&self) {
+        while self.is_memory_full() {
+            self.changed.notified().await;
+        }
+    }
+
     /// How long the response to a write is held back.
     pub(super) fn delay(&self) -> Duration {
         DELAY_MAX.mul_f64(self.fraction().min(1.0).powi(3))

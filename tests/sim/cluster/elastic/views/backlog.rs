@@ -77,6 +77,27 @@ fn a_full_backlog_refuses_writes_before_they_are_applied() {
 }
 
 #[test]
+fn a_page_of_hints_waits_for_the_updates_of_its_own_first_frames() {
+    run(1, async {
+        let mut cluster = Cluster::with_views(InjectedBugs::NONE, 3, 3, &[BY_A, BY_C]).await;
+        let (_, machine) = cluster.lose(3).await;
+        let text = "x".repeat(300);
+        for c in 0..250 {
+            let write = format!("INSERT INTO k.t (p, c, a, x) VALUES (0, {c}, 0, '{text}')");
+            cluster.node(1).run(One, &write).await;
+        }
+        cluster.start(3, machine).await;
+        let hints = &cluster.node(1).node.shared.hint_backlog;
+        until("the hints are delivered", || hints.queues() == 0).await;
+        assert_eq!(
+            cluster.node(3).metric("messina_view_writes_refused_total"),
+            0
+        );
+        cluster.assert_views_equal_base().await;
+    });
+}
+
+#[test]
 fn an_update_counts_until_the_pending_view_replica_has_it_too() {
     run(1, async {
         let cluster = Cluster::with_views(InjectedBugs::NONE, 2, 1, &[BY_A]).await;
