@@ -92,6 +92,8 @@ pub(crate) struct Hold {
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) struct RoundReport {
     pub(crate) is_done: bool,
+    /// Whether its waits are over, and it repairs its tablets.
+    pub(crate) is_repairing: bool,
     pub(crate) tablets_done: u32,
 }
 

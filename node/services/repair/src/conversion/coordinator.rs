@@ -311,9 +311,7 @@ impl<'p> Coordinator<'p> {
             let done = reports.iter().map(|report| report.tablets_done);
             let done = done.fold(0, u32::saturating_add).min(total);
             // A node that waits again for what has held up the last round must not look healthy meanwhile.
-            let is_stuck = reports
-                .iter()
-                .any(|one| !one.is_done && one.tablets_done == 0);
+            let is_stuck = reports.iter().any(|one| !one.is_done && !one.is_repairing);
             let conversion = state.conversion(table.id).filter(|_| is_stuck);
             self.report(done, conversion.and_then(|one| one.reason.clone()))
                 .await?;

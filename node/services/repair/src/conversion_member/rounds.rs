@@ -95,9 +95,11 @@ impl Rounds {
             .run(async { outcome.wait_for(Option::is_some).await.is_ok() })
             .await;
         let outcome = round.outcome.borrow().clone();
+        let progress = round.task.job.progress();
         Ok(RoundReport {
             is_done: outcome.transpose()?.is_some(),
-            tablets_done: u32::try_from(round.task.job.progress().tablets_done)
+            is_repairing: progress.tablets > 0,
+            tablets_done: u32::try_from(progress.tablets_done)
                 .map_err(|error| NodeError::Failed(error.to_string()))?,
         })
     }
