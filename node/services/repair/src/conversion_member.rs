@@ -21,8 +21,8 @@ use self::rounds::{Round, Rounds, Share, is_converting};
 use self::survey::{Findings, Surveys};
 use crate::context::RepairContext;
 use crate::error::{NodeError, respond};
-use crate::message::{ConvertStep, Hold};
-use crate::tasks::{Order, Purpose};
+use crate::message::{ConvertStep, Hold, Pace};
+use crate::tasks::Order;
 
 /// How long a step waits until this node knows what its coordinator knows.
 const LAG_MAX: Duration = Duration::from_secs(5);
@@ -87,6 +87,9 @@ impl Conversions {
                 state = states.changed() => {
                     self.rounds.retain(state);
                     self.surveys.retain(|table| is_converting(state, table));
+                    if !state.tablets.has_conversions() {
+                        node.repairs.newest_writes.clear();
+                    }
                 }
             }
         }
@@ -114,19 +117,11 @@ impl Conversions {
             ids(all.filter(|one| one.view.is_some() == hold.of_views))
         };
         Ok(match step {
-            ConvertStep::Round {
-                id: round,
-                is_urgent,
-            } => {
+            ConvertStep::Round { id: round, pace } => {
                 let (state, table) = await_table(node, id, |_| true).await?;
-                let purpose = if is_urgent {
-                    Purpose::UrgentConversion
-                } else {
-                    Purpose::Conversion
-                };
                 let tables = ids(state.converted_with(&table));
                 drop(state);
-                let share = || Share::new(node, tables, purpose);
+                let share = || Share::new(node, tables, pace);
                 respond(self.rounds.report((id, round), share).await?)
             }
             ConvertStep::Drain(hold) => {
@@ -141,7 +136,7 @@ impl Conversions {
             ConvertStep::Repair(hold) => {
                 let (state, table) = in_stage(hold, true).await?;
                 let tables = frozen_tables(hold, &state, &table);
-                let share = Share::new(node, tables, Purpose::UrgentConversion);
+                let share = Share::new(node, tables, Pace::Urgent);
                 share.repair(node).await.map(respond)?
             }
             ConvertStep::DrainViews(hold) => {
@@ -171,8 +166,7 @@ impl Conversions {
         let (state, table) = await_table(node, id, |_| true).await?;
         let tables = ids(state.converted_with(&table));
         drop(state);
-        // First, so that a table which cannot be converted is refused before anything is repaired.
-        let found = self.survey(node, id, &tables, share.is_urgent()).await?;
+        let found = self.survey(node, id, &tables, share.pace).await?;
         // The other values still have their proposers.
         settle(node, id, found.abandoned).await?;
         let building = async {
@@ -209,9 +203,9 @@ impl Conversions {
         node: &RepairContext,
         base: TableId,
         tables: &[TableId],
-        is_urgent: bool,
+        pace: Pace,
     ) -> Result<Findings, NodeError> {
-        let found = self.surveys.run(node, base, tables, is_urgent).await?;
+        let found = self.surveys.run(node, base, tables, pace).await?;
         let clock = &node.env.clock;
         if !clock.is_checked() || clock.is_outvoted() {
             return Err(not_ready(
@@ -239,7 +233,7 @@ impl Conversions {
         node.group0.drain().wait_past(hold.version - 1).await;
         loop {
             let undecided = self
-                .survey(node, table.id, &[table.id], true)
+                .survey(node, table.id, &[table.id], Pace::Urgent)
                 .await?
                 .undecided;
             if undecided.is_empty() || injected_bug!(node.env.bugs, ConvertWithUndecidedValues) {
@@ -266,7 +260,7 @@ impl Conversions {
             await_deliveries(node, table, true).await?;
         }
         let (found, bugs) = (
-            self.survey(node, table.id, tables, true).await?,
+            self.survey(node, table.id, tables, Pace::Urgent).await?,
             node.env.bugs,
         );
         if !found.undecided.is_empty() && !injected_bug!(bugs, ConvertWithUndecidedValues) {

@@ -36,6 +36,7 @@ mod losses;
 mod lost_paxos;
 mod marks;
 mod message;
+mod newest_writes;
 mod notices;
 mod only_copies;
 mod participant;

@@ -25,6 +25,7 @@ use crate::message::{
     Cursor, Fold, Fragments, Mark, Open, PaxosPage, Read, Selection, Summary, Tokens,
     decode_hashes, encode_mutation,
 };
+use crate::newest_writes::PartialRead;
 use crate::undecided::{Undecided, undecided_page};
 
 /// Mutations of about so many bytes are applied in one poll, and so many such frames share a sync.
@@ -86,6 +87,8 @@ pub(crate) struct LocalSession {
     current: RefCell<Option<CurrentChunk>>,
     snapshot: RefCell<Option<(RepairSnapshot, Deadline)>>,
     marks: SessionMarks,
+    /// For a conversion.
+    partial_read: RefCell<Option<PartialRead>>,
     has_written: Cell<bool>,
     /// For each range, when the oldest deletion was made that this node has stored, and that the snapshot may lack.
     pending_deletions: RefCell<BTreeMap<Tokens, Seconds>>,
@@ -129,6 +132,7 @@ impl LocalSession {
             current: RefCell::default(),
             snapshot: RefCell::default(),
             marks: SessionMarks::default(),
+            partial_read: RefCell::default(),
             has_written: Cell::new(false),
             pending_deletions: RefCell::default(),
             holds: Vec::new(),
@@ -362,7 +366,7 @@ impl LocalSession {
         let read = RepairRead {
             table: self.table,
             range,
-            from,
+            from: from.clone(),
             bytes: length_usize(bytes.min(CHUNK_BYTES_MAX)),
             policy: PurgePolicy {
                 gc_before: Seconds(gc_before),
@@ -371,12 +375,16 @@ impl LocalSession {
             },
             seed: self.id,
         };
-        let is_incremental = selection != Selection::All;
+        let (is_incremental, sequence) = (selection != Selection::All, self.marks.sequence());
         let chunk = self.read_chunk(tokens, read, selection).await?;
         let (counters, bytes) = (&self.node.repairs.counters, chunk.byte_count() as u64);
         counters.read_bytes.add(bytes);
         if is_incremental {
             counters.incremental_read_bytes.add(bytes);
+        } else if let Some(sequence) = sequence.filter(|_| self.open.converts) {
+            let (writes, before) = (&self.node.repairs.newest_writes, self.partial_read.take());
+            self.partial_read
+                .replace(writes.note(before, (range, &from), sequence, &chunk));
         }
         self.current.replace(Some(CurrentChunk {
             tokens,

@@ -53,6 +53,11 @@ impl SessionMarks {
         self.found.replace(found.collect());
     }
 
+    /// The session's snapshots have all that was flushed before this sequence number.
+    pub(crate) fn sequence(&self) -> Option<u64> {
+        self.sequence.get()
+    }
+
     /// Takes the changes anew, just before a snapshot.
     pub(crate) fn take_changes(
         &self,

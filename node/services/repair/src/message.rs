@@ -67,7 +67,7 @@ pub(crate) enum Step {
 pub(crate) enum ConvertStep {
     /// Begins a round of repairs, unless one runs or the last has this ID. Returns a [`RoundReport`] when it ends, or after
     /// some seconds.
-    Round { id: u64, is_urgent: bool },
+    Round { id: u64, pace: Pace },
     /// Finishes all writes that have begun.
     Drain(Hold),
     /// Confirms that its replicas take no writes, and that none is left to be delivered. Returns a time that is not below any
@@ -77,6 +77,16 @@ pub(crate) enum ConvertStep {
     Repair(Hold),
     /// Delivers its view updates.
     DrainViews(Hold),
+}
+
+/// How a round of a conversion runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Pace {
+    /// It is throttled, and leaves it to its repairs to find the write times.
+    First,
+    /// It keeps to the budget for background work.
+    Throttled,
+    Urgent,
 }
 
 /// A stage of an attempt to end a conversion.

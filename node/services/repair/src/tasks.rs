@@ -17,6 +17,7 @@ use crate::claims::Claims;
 use crate::error::RepairError;
 use crate::incomplete::IncompleteRanges;
 use crate::message::Tokens;
+use crate::newest_writes::NewestWrites;
 use crate::only_copies::{Holder, OnlyCopyReports};
 
 const LIMITS: TaskLimits = TaskLimits {
@@ -208,6 +209,7 @@ pub struct Repairs {
     has_new_damage: AtomicBool,
     pub(crate) has_new_marks: Notify,
     pub(crate) claims: Claims,
+    pub(crate) newest_writes: NewestWrites,
     pub(crate) only_copies: OnlyCopyReports,
     /// The node that has held back the time of the last session of each table.
     pub(crate) holders: Mutex<BTreeMap<TableId, Holder>>,
@@ -234,6 +236,7 @@ impl Repairs {
             has_new_damage: AtomicBool::new(false),
             has_new_marks: Notify::new(),
             claims: Claims::default(),
+            newest_writes: NewestWrites::default(),
             only_copies: OnlyCopyReports::default(),
             holders: Mutex::default(),
             workers: Mutex::default(),

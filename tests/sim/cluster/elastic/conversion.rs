@@ -372,7 +372,8 @@ fn a_write_time_in_the_future_is_refused(
             release(&cluster, BEFORE_HOLD);
             sleep(SECOND).await;
         } else {
-            member.run_alone(&[&write]).await;
+            // No repair has to copy it, so only their reads can find it.
+            member.run(All, &write).await;
             let error = member.request(One, CONVERT).await.unwrap_err();
             assert_eq!(error.code(), Some(ErrorCode::Invalid));
             assert!(
@@ -382,10 +383,11 @@ fn a_write_time_in_the_future_is_refused(
                 "{error}"
             );
         }
+        let (state, node) = (conversion(member).await, if is_late { "2" } else { "" });
         assert!(
-            conversion(member)
-                .await
-                .starts_with("failed: 127.0.0.2 has a write time")
+            state.starts_with(&format!("failed: 127.0.0.{node}"))
+                && state.contains("has a write time"),
+            "{state}"
         );
         assert!(
             !member

@@ -18,7 +18,7 @@ use super::obstacles::{is_moving, members, obstacle};
 use crate::client::SessionClient;
 use crate::context::RepairContext;
 use crate::error::{NodeError, RepairError};
-use crate::message::{ConvertStep, RoundReport, Step};
+use crate::message::{ConvertStep, Pace, RoundReport, Step};
 use crate::participant::Participant;
 
 /// So many tables are repaired for their conversions at once. One that waits does not count.
@@ -265,11 +265,17 @@ impl<'p> Coordinator<'p> {
         })?;
         // The reason of a failure stays until a round gets anywhere, so that it does not flicker.
         self.report(0, self.failure.clone()).await?;
-        let (mut last, mut is_urgent) = (self.round(false).await?, false);
+        self.round(Pace::First).await?;
+        let (mut last, mut is_urgent) = (self.round(Pace::Throttled).await?, false);
         loop {
             // Each round repairs what was written during the one before. One that is throttled may not gain on the writes.
             is_urgent |= last <= SHORT_ROUND;
-            let took = self.round(is_urgent).await?;
+            let pace = if is_urgent {
+                Pace::Urgent
+            } else {
+                Pace::Throttled
+            };
+            let took = self.round(pace).await?;
             let has_gained = took < last * 3 / 4;
             if is_urgent && !has_gained && took > HOLD_TIME_MAX {
                 let seconds = took.as_secs();
@@ -293,11 +299,11 @@ impl<'p> Coordinator<'p> {
     }
 
     /// Has every node repair its share of the tablets. Returns how long that took.
-    async fn round(&self, is_urgent: bool) -> Result<Duration, Setback> {
+    async fn round(&self, pace: Pace) -> Result<Duration, Setback> {
         let (id, watch) = (self.members.node().repairs.session_id(), Stopwatch::start());
         loop {
             let (state, table) = self.check()?;
-            let step = ConvertStep::Round { id, is_urgent };
+            let step = ConvertStep::Round { id, pace };
             let reports: Vec<RoundReport> =
                 self.members.ask(&state, step, Deadline::never()).await?;
             let (took, total) = (

@@ -14,7 +14,7 @@ use tokio::sync::{Notify, watch};
 use crate::context::RepairContext;
 use crate::error::NodeError;
 use crate::job::repair_table;
-use crate::message::RoundReport;
+use crate::message::{Pace, RoundReport};
 use crate::tasks::{Purpose, RepairTask, Repairs};
 
 /// A request waits so long for the end of a round, and then reports its progress.
@@ -24,18 +24,20 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(3);
 pub(super) struct Share {
     repairs: Arc<Repairs>,
     task: Arc<RepairTask>,
+    pub(super) pace: Pace,
 }
 
 impl Share {
-    pub(super) fn new(node: &RepairContext, tables: Vec<TableId>, purpose: Purpose) -> Self {
+    pub(super) fn new(node: &RepairContext, tables: Vec<TableId>, pace: Pace) -> Self {
+        let purpose = match pace {
+            Pace::First | Pace::Throttled => Purpose::Conversion,
+            Pace::Urgent => Purpose::UrgentConversion,
+        };
         Self {
+            pace,
             repairs: Arc::clone(&node.repairs),
             task: node.repairs.begin_conversion(tables, purpose),
         }
-    }
-
-    pub(super) fn is_urgent(&self) -> bool {
-        self.task.job.is_urgent()
     }
 
     pub(super) async fn repair(&self, node: &RepairContext) -> Result<(), NodeError> {

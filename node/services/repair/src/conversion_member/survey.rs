@@ -1,13 +1,13 @@
 //! Finds the latest write time and the undecided Paxos values of this node's replicas of a table.
 //!
-//! The first survey reads all rows. Each later one reads what was flushed since, so its cost does not depend on the table's size.
+//! It reads what was flushed since a repair or a survey has read all rows, so its cost does not depend on the table's size.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cql_mutation::PurgePolicy;
-use cql_types::{PartitionKey, Seconds, Space, TableId, Token, WriteTime, length_usize};
+use cql_types::{PartitionKey, Seconds, TableId, Token, WriteTime, length_usize};
 use futures_util::future::try_join_all;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use node_cluster::ClusterState;
@@ -18,11 +18,13 @@ use node_storage::{ExportCursor, RepairChanges, RepairRead, RepairSnapshot, Spac
 use crate::context::RepairContext;
 use crate::error::NodeError;
 use crate::local_session::stored_ranges;
+use crate::message::Pace;
+use crate::newest_writes::{NewestWrite, RangeKey, key_of};
 use crate::undecided::{Undecided, undecided_page};
 
 /// What a survey has found.
 pub(super) struct Findings {
-    /// No write time is later.
+    /// No write time is later. The first round does not look for it.
     pub(super) newest: WriteTime,
     /// The first and the last token of the range that has that time.
     pub(super) newest_among: (Token, Token),
@@ -35,14 +37,14 @@ pub(super) struct Findings {
 /// What is known of a range.
 #[derive(Clone)]
 struct Known {
-    /// It holds for all that was flushed before this sequence number of the engine.
+    /// The undecided values hold for all that was flushed before this sequence number of the engine.
     sequence: u64,
-    newest: WriteTime,
     undecided: BTreeSet<(Token, Ballot)>,
+    newest: Option<NewestWrite>,
 }
 
 /// No space is used again, so what is known of a range cannot outlive its rows.
-type Ranges = BTreeMap<(Space, Token, Token), Known>;
+type Ranges = BTreeMap<RangeKey, Known>;
 
 /// The results of earlier surveys, by the table that is being converted.
 #[derive(Default)]
@@ -78,7 +80,7 @@ impl Surveys {
         node: &RepairContext,
         base: TableId,
         tables: &[TableId],
-        is_urgent: bool,
+        pace: Pace,
     ) -> Result<Findings, NodeError> {
         let ranges = own_ranges(&node.states.load(), tables);
         let both = ranges
@@ -98,9 +100,10 @@ impl Surveys {
                 .map(|shard| shard.flush_ranges(Arc::clone(&both))),
         )
         .await?;
-        let throttle = (!is_urgent).then(|| node.env.background.parallel_throttle("conversions"));
-        let surveys =
-            stream::iter(ranges).map(|range| self.survey(node, base, range, throttle.as_ref()));
+        let throttle =
+            (pace != Pace::Urgent).then(|| node.env.background.parallel_throttle("conversions"));
+        let surveys = stream::iter(ranges)
+            .map(|range| self.survey(node, base, range, pace, throttle.as_ref()));
         let mut surveys = surveys.buffer_unordered(node.shards.len());
         let mut all = Findings {
             newest: WriteTime::MIN,
@@ -123,33 +126,40 @@ impl Surveys {
         node: &RepairContext,
         base: TableId,
         (table, range): (TableId, SpaceRange),
+        pace: Pace,
         throttle: Option<&Throttle>,
     ) -> Result<Findings, NodeError> {
-        let (key, storage) = (
-            (range.space, range.first, range.last),
-            node.storage.for_repair(),
-        );
+        let (key, storage) = (key_of(range), node.storage.for_repair());
         let known = self
             .0
             .borrow()
             .get(&base)
             .and_then(|all| all.get(&key).cloned());
-        // In this order, so that the snapshot has all changes, and the next survey all that it lacks.
+        // In this order, so that a snapshot has all changes, and the next survey all that it lacks.
         let (sequence, both) = (storage.sequence(), [range, range.companion()]);
-        let changes = known
-            .as_ref()
-            .and_then(|known| storage.changes_since(known.sequence));
-        let scan = Scan {
+        let since = |sequence: Option<u64>| Scan {
             node,
             throttle,
             table,
-            changes: changes.map(|all| all.restricted_to(&both)),
+            changes: (sequence.and_then(|sequence| storage.changes_since(sequence)))
+                .map(|all| all.restricted_to(&both)),
             snapshot: storage.snapshot(false).restricted_to(&both),
         };
-        let (newest, before) = known.map_or((WriteTime::MIN, BTreeSet::new()), |known| {
-            (known.newest, known.undecided)
-        });
-        let newest = newest.max(scan.newest_write(range).await?);
+        let repaired = node.repairs.newest_writes.take(range);
+        let mut last = repaired.or_else(|| known.as_ref()?.newest);
+        let mut newest = WriteTime::MIN;
+        if pace != Pace::First {
+            newest = since(last.map(|one| one.sequence))
+                .newest_write(range)
+                .await?;
+            newest = last.map_or(newest, |one| one.time.max(newest));
+            last = sequence.map(|sequence| NewestWrite {
+                sequence,
+                time: newest,
+            });
+        }
+        let scan = since(known.as_ref().map(|known| known.sequence));
+        let before = known.map(|known| known.undecided).unwrap_or_default();
         let found = scan
             .undecided(range, before.iter().map(|(token, _)| *token))
             .await?;
@@ -157,8 +167,8 @@ impl Surveys {
             let undecided = found.iter().map(|one| (one.token, one.ballot)).collect();
             let known = Known {
                 sequence,
-                newest,
                 undecided,
+                newest: last,
             };
             self.0
                 .borrow_mut()

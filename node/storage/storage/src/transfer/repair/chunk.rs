@@ -37,8 +37,8 @@ pub struct RepairChunk {
     fragments: Vec<Fragment>,
     /// The bytes of the entries that were read, if it keeps only digests of them.
     pub(super) digested_bytes: Option<usize>,
-    /// The latest write time of what was read only for that, and is no fragment.
-    pub(super) newest: Option<WriteTime>,
+    /// In a chunk of a snapshot, the latest write time of all that was read, also of what is left out.
+    pub newest: Option<WriteTime>,
     /// Where the next chunk begins; `None` at the end of the range.
     pub next: Option<ExportCursor>,
 }

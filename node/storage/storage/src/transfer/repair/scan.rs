@@ -327,9 +327,8 @@ impl<'s> ChunkScan<'s> {
         if !self.admit(key, TOMBSTONE, update.encoded_len()) {
             return;
         }
-        if self.keep == Keep::WriteTime {
-            self.chunk.newest = self.chunk.newest.max(Some(deletion.timestamp));
-        } else if !self.read.policy.can_purge_deletion(&deletion) {
+        self.chunk.newest = self.chunk.newest.max(Some(deletion.timestamp));
+        if self.keep == Keep::Fragments && !self.read.policy.can_purge_deletion(&deletion) {
             let mut bytes = Vec::new();
             update.encode(&mut bytes);
             self.chunk.push(key, TOMBSTONE, &bytes, self.bytes_left);
@@ -396,8 +395,8 @@ impl<'s> ChunkScan<'s> {
         if !self.admit(key, position, row.as_bytes().len()) {
             return Ok(());
         }
+        self.chunk.newest = self.chunk.newest.max(row.max_timestamp());
         if self.keep == Keep::WriteTime {
-            self.chunk.newest = self.chunk.newest.max(row.max_timestamp());
             return Ok(());
         }
         let deletion = match &mut self.deletions {
