@@ -222,7 +222,6 @@ keywords! {
     End "END",
     Let "LET",
     Then "THEN",
-    Else "ELSE",
     Transaction "TRANSACTION",
     Unique "UNIQUE",
     Check "CHECK",
@@ -240,6 +239,7 @@ keywords! {
     LargeDataGuardrails "LARGE_DATA_GUARDRAILS",
     Security "SECURITY",
     Superusers "SUPERUSERS",
+    Else "ELSE",
 }
 
 const LENGTH_MAX: usize = 22;
