@@ -66,6 +66,30 @@ def test_a_trace_shows_the_steps_of_a_transaction(session: Session, users: str) 
             assert step in steps
 
 
+def test_writes_behind_end_if_are_always_applied(session: Session, keyspace: str) -> None:
+    table = f"{keyspace}.visits"
+    session.execute(
+        f"CREATE TABLE {table} (id int PRIMARY KEY, name text NOT NULL, n int) WITH transactional_mode = 'full'"
+    )
+    text = f"""BEGIN TRANSACTION
+        LET x = (SELECT n FROM {table} WHERE id = ?);
+        SELECT [applied], [branch];
+        IF x IS NULL THEN UPDATE {table} SET name = ? WHERE id = ?; END IF
+        UPDATE {table} SET n = coalesce(x.n, 0) + ? WHERE id = ?;
+    COMMIT TRANSACTION"""
+    visit = session.prepare(text)
+    assert len(visit.column_metadata) == 5
+    # The branch supplies the NOT NULL column that the last write leaves out.
+    assert session.execute(visit, (1, "ann", 1, 10, 1)).one() == (True, 1)
+    assert session.execute(visit, (1, "bob", 1, 5, 1)).one() == (False, None)
+    with pytest.raises(InvalidRequest, match="name"):
+        session.execute(visit, (2, "cat", 2, 1, 3))
+    # Statements that differ only in their literals share a plan.
+    for amount in (100, 200, 300):
+        session.execute(text.replace("?", "%s"), (1, "dan", 1, amount, 1))
+    assert session.execute(f"SELECT id, name, n FROM {table}").all() == [(1, "ann", 615)]
+
+
 def test_the_shell_runs_no_part_of_a_malformed_transaction(run: Run, address: str, session: Session, users: str) -> None:
     deletes = f"DELETE FROM {users} WHERE id = 1; DELETE FROM {users} WHERE id = 2;"
     for script, advice in [

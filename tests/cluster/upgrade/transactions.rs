@@ -60,7 +60,7 @@ async fn transactions_are_refused_until_all_nodes_support_them() {
     assert_eq!(texts(&nodes[0], read).await, [["ax"], ["by"]]);
 }
 
-const EXTENDED: [&str; 9] = [
+const EXTENDED: [&str; 10] = [
     "CREATE UNIQUE INDEX ON k.t (v, n) WITH OPTIONS = {'case_sensitive': 'true'}",
     "DELETE FROM k.t WHERE p = 1 IF coalesce(n, 0) = 0",
     "SELECT coalesce(n, 0) FROM k.t",
@@ -68,6 +68,7 @@ const EXTENDED: [&str; 9] = [
     "UPDATE k.t SET n = 1 WHERE p = 1",
     "BEGIN TRANSACTION UPDATE k.t SET n = 1 WHERE p = 1; COMMIT TRANSACTION",
     "BEGIN TRANSACTION LET x = (SELECT n FROM k.t WHERE p = 1); IF x IS NULL THEN ELSE DELETE FROM k.t WHERE p = 2; END IF COMMIT TRANSACTION",
+    "BEGIN TRANSACTION LET x = (SELECT n FROM k.t WHERE p = 1); IF x IS NULL THEN END IF DELETE FROM k.t WHERE p = 2; COMMIT TRANSACTION",
     "BEGIN TRANSACTION SELECT p FROM k.t WHERE v = 'a'; COMMIT TRANSACTION",
     "CREATE UNIQUE INDEX ON k.t (v) WITH OPTIONS = {'case_sensitive': 'false'}",
 ];
@@ -75,16 +76,19 @@ const EXTENDED: [&str; 9] = [
 #[tokio::test]
 async fn the_extensions_of_transactions_wait_for_their_feature() {
     let suppress = "[{name: suppress_features, value: extended_transactions}]";
-    let mut nodes = start_old_cluster(&[1], &[INJECTIONS, suppress]).await;
+    let mut nodes = start_old_cluster(&[1, 1], &[INJECTIONS, suppress]).await;
     for statement in [
-        "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}",
+        "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 2}",
         "CREATE TABLE k.t (p int PRIMARY KEY, v text NOT NULL, n int) WITH transactional_mode = 'full'",
         "CREATE UNIQUE INDEX ON k.t (v)",
     ] {
         request(&nodes[0], Quorum, statement).await.unwrap();
     }
+
+    // A released node does not know these statements, so only an upgraded one can say why it refuses them.
+    upgrade_node(&mut nodes, 1).await;
     for statement in EXTENDED {
-        let refused = request(&nodes[0], Quorum, statement).await.unwrap_err();
+        let refused = request(&nodes[1], Quorum, statement).await.unwrap_err();
         assert!(refused.contains("upgrade"), "{statement}: {refused}");
     }
 

@@ -48,3 +48,28 @@ SELECT v FROM t WHERE k = 8;
 -- 3
 BEGIN TRANSACTION LET x = (SELECT v FROM t WHERE k = 9); IF x IS NULL THEN DELETE FROM t WHERE k = 1; ELSE UPDATE t SET v = 1 WHERE k = 1; UPDATE t SET v = 2 WHERE k = 1; END IF COMMIT TRANSACTION;
 -- error INVALID: Transaction contains multiple updates to the same key and fields: v (line 1:139 'UPDATE t SET v = 2 WHERE k = 1'); change each column of a row in one statement [errors#transaction]
+
+# Writes behind END IF are applied whether or not a branch is taken, and do not count as one.
+PREPARE visit AS BEGIN TRANSACTION LET x = (SELECT v FROM t WHERE k = ?); SELECT [applied], [branch]; IF x IS NULL THEN UPDATE t SET s = ? WHERE k = ?; END IF UPDATE t SET v = coalesce(v, 0) + 1 WHERE k = ?; COMMIT TRANSACTION;
+-- prepared (k int, s text, k int [key 0], k int)
+-- returns ([applied] boolean, [branch] int)
+EXECUTE visit (20, 'first', 20, 20);
+-- [applied] boolean | [branch] int
+-- true              | 1
+EXECUTE visit (20, 'second', 20, 20);
+-- [applied] boolean | [branch] int
+-- false             | null
+SELECT * FROM t WHERE k = 20;
+-- k int | s text  | v int
+-- 20    | 'first' | 2
+BEGIN TRANSACTION LET x = (SELECT v FROM t WHERE k = 20); SELECT [branch]; IF x IS NULL THEN UPDATE t SET v = quotient(x.v, 0) WHERE k = 21; ELSE UPDATE t SET v = quotient(8, x.v) WHERE k = 21; END IF INSERT INTO t (k, v) VALUES (22, quotient(6, x.v)); DELETE FROM t WHERE k = 20; COMMIT TRANSACTION;
+-- [branch] int
+-- 2
+SELECT k, v FROM t WHERE k IN (20, 21, 22);
+-- k int | v int
+-- 21    | 4
+-- 22    | 3
+
+# They cannot set a cell that any branch sets, even one that is not taken.
+BEGIN TRANSACTION LET x = (SELECT v FROM t WHERE k = 9); IF x IS NULL THEN UPDATE t SET v = 1 WHERE k = 1; ELSE DELETE FROM t WHERE k = 2; END IF UPDATE t SET v = 2 WHERE k = 1; COMMIT TRANSACTION;
+-- error INVALID: Transaction contains multiple updates to the same key and fields: v (line 1:146 'UPDATE t SET v = 2 WHERE k = 1'); change each column of a row in one statement [errors#transaction]

@@ -157,6 +157,7 @@ fn transaction(plan: &TransactionPlan) -> Vec<String> {
     }
     for write in &plan.writes {
         let title = match plan.branches.as_slice() {
+            _ if plan.is_trailing(write) => "write".to_owned(),
             [only] if only.is_empty() => "write".to_owned(),
             [_] => "write, if the conditions hold".to_owned(),
             _ => format!("write, if branch {} is taken", write.branch + 1),

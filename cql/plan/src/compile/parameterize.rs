@@ -117,6 +117,7 @@ impl<'s> Operands<'s> {
             }
             self.writes(&mut branch.writes);
         }
+        self.writes(&mut transaction.trailing_writes);
     }
 
     fn writes(&mut self, statements: &'s mut [BatchStatement]) {

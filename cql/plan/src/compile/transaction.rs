@@ -52,15 +52,19 @@ pub(super) fn transaction(
     // As in Cassandra, drivers route by the key of the SELECT, or else of the first write.
     let mut key = matches!(result, TransactionResult::Rows(_)).then(|| variables.key());
     let (mut branches, mut writes) = (Vec::new(), Vec::with_capacity(rows));
-    for (index, branch) in transaction.branches.iter().enumerate() {
-        variables.references().clause = Clause::Condition(index);
-        let conditions = branch
-            .conditions
-            .iter()
-            .map(|one| reference::condition(one, variables));
-        branches.push(conditions.collect::<Result<_, _>>()?);
+    let parts = (transaction.branches.iter())
+        .map(|branch| (Some(&branch.conditions), &branch.writes))
+        .chain([(None, &transaction.trailing_writes)]);
+    for (index, (conditions, statements)) in parts.enumerate() {
+        if let Some(conditions) = conditions {
+            variables.references().clause = Clause::Condition(index);
+            let tests = conditions
+                .iter()
+                .map(|one| reference::condition(one, variables));
+            branches.push(tests.collect::<Result<_, _>>()?);
+        }
         variables.references().clause = Clause::Write(index);
-        for statement in &branch.writes {
+        for statement in statements {
             let first = write(statement, index, scope, variables)?;
             key.get_or_insert_with(|| variables.key());
             let more = more_rows(statement, &first, variables)?;

@@ -73,7 +73,7 @@ pub(crate) enum ReferenceTest {
 #[derive(Debug)]
 pub(crate) struct TransactionWrite {
     pub(crate) plan: WritePlan,
-    /// The index of its branch.
+    /// The index of its branch. The writes behind `END IF` have the index after the last branch.
     pub(crate) branch: usize,
     pub(crate) has_references: bool,
     pub(crate) span: Span,
@@ -129,10 +129,20 @@ impl TransactionPlan {
         !matches!(self.result, TransactionResult::Void)
     }
 
-    /// Whether it has an `ELSE`, selects `[branch]` or reads by a unique index, which release 0.5 cannot.
+    /// Whether this write stands behind `END IF`, and so is always applied.
+    pub(crate) fn is_trailing(&self, write: &TransactionWrite) -> bool {
+        write.branch == self.branches.len()
+    }
+
+    pub(crate) fn has_trailing_writes(&self) -> bool {
+        (self.writes.last()).is_some_and(|write| self.is_trailing(write))
+    }
+
+    /// Whether it has an `ELSE` or writes behind `END IF`, selects `[branch]` or reads by a unique index, which release 0.5 cannot.
     #[must_use]
     pub fn is_extended(&self) -> bool {
         self.branches.len() > 1
+            || self.has_trailing_writes()
             || self.reads().any(|read| read.unique_index.is_some())
             || matches!(&self.result, TransactionResult::References(columns)
                 if columns.iter().any(|column| matches!(column, Selected::Branch)))

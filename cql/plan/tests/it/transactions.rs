@@ -326,6 +326,8 @@ fn a_leader_calculates_from_a_default_as_its_coordinator_would() {
     }
     let branches = format!("{ROW} IF x IS NULL THEN {body} ELSE {body} END IF");
     assert!(!fixture.is_conditional(&branches, &[]));
+    let trailing = format!("{ROW} IF x IS NULL THEN END IF {body}");
+    assert!(!fixture.is_conditional(&trailing, &[]));
 }
 
 #[test]

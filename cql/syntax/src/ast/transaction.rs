@@ -18,12 +18,15 @@ pub struct Transaction {
     pub select: Option<TransactionSelect>,
     /// `IF`, each `ELSE IF`, and `ELSE`. Without an `IF` there is one, which has no conditions.
     pub branches: Vec<TransactionBranch>,
+    /// The writes behind `END IF`, which are always applied.
+    pub trailing_writes: Vec<BatchStatement>,
 }
 
 impl Transaction {
-    /// The writes of all branches.
+    /// All writes, in the order of the text.
     pub fn writes(&self) -> impl Iterator<Item = &BatchStatement> {
-        self.branches.iter().flat_map(|branch| &branch.writes)
+        let in_branches = self.branches.iter().flat_map(|branch| &branch.writes);
+        in_branches.chain(&self.trailing_writes)
     }
 }
 

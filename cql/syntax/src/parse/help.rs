@@ -183,7 +183,7 @@ fn transaction_hint(around: &TokenContext<'_>, expected: &[Expected]) -> Option<
             .iter()
             .any(|word| around.is(0, word))
     {
-        Some("a transaction has its LETs first, then one SELECT, then one IF around all writes")
+        Some("a transaction has its LETs first, then one SELECT, then one IF, then other writes")
     } else {
         None
     }

@@ -9,8 +9,8 @@ use super::tokens::{
     symbol,
 };
 use crate::ast::{
-    Let, Selectors, Transaction, TransactionBranch, TransactionCondition, TransactionSelect,
-    TransactionTest,
+    BatchStatement, Let, Selectors, Transaction, TransactionBranch, TransactionCondition,
+    TransactionSelect, TransactionTest,
 };
 use crate::keyword::Keyword;
 use crate::token::Symbol;
@@ -26,6 +26,7 @@ pub(super) fn transaction(input: Tokens<'_>) -> Parsed<'_, Transaction> {
     }
     let (input, select) = after_one([Keyword::Select], result)(input)?;
     let (input, branches) = branches(input)?;
+    let (input, trailing_writes) = writes(input, Keyword::Commit, false)?;
     // YugabyteDB writes `END TRANSACTION`.
     let input = match input.keyword_at(0) {
         Some(Keyword::End) => input.advance(),
@@ -36,6 +37,7 @@ pub(super) fn transaction(input: Tokens<'_>) -> Parsed<'_, Transaction> {
         lets,
         select,
         branches,
+        trailing_writes,
     };
     Ok((input.with_references(false), transaction))
 }
@@ -56,18 +58,8 @@ fn branches(mut input: Tokens<'_>) -> Parsed<'_, Vec<TransactionBranch>> {
         } else {
             Keyword::Commit
         };
-        let mut writes = Vec::new();
-        while !matches!(
-            input.keyword_at(0),
-            Some(Keyword::Commit | Keyword::Else | Keyword::End)
-        ) {
-            if has_conditions {
-                input.note(Expected::Keyword(Keyword::Else));
-            }
-            let (rest, write) = batch_statement(input, closing)?;
-            writes.push(write);
-            (input, _) = symbol(Symbol::Semicolon)(rest)?;
-        }
+        let (rest, writes) = writes(input, closing, has_conditions)?;
+        input = rest;
         branches.push(TransactionBranch { conditions, writes });
         if has_conditions && input.keyword_at(0) == Some(Keyword::Else) {
             input = input.advance();
@@ -78,6 +70,27 @@ fn branches(mut input: Tokens<'_>) -> Parsed<'_, Vec<TransactionBranch>> {
         }
         return Ok((input, branches));
     }
+}
+
+/// Writes with their semicolons. An error also names the words that could end them.
+fn writes(
+    mut input: Tokens<'_>,
+    closing: Keyword,
+    allows_else: bool,
+) -> Parsed<'_, Vec<BatchStatement>> {
+    let mut writes = Vec::new();
+    while !matches!(
+        input.keyword_at(0),
+        Some(Keyword::Commit | Keyword::Else | Keyword::End)
+    ) {
+        if allows_else {
+            input.note(Expected::Keyword(Keyword::Else));
+        }
+        let (rest, write) = batch_statement(input, closing)?;
+        writes.push(write);
+        (input, _) = symbol(Symbol::Semicolon)(rest)?;
+    }
+    Ok((input, writes))
 }
 
 /// Reads on behind `LET`.

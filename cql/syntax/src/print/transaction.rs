@@ -29,6 +29,9 @@ impl Display for Transaction {
             is_conditional |= has_conditions;
         }
         f.write_str(flag(is_conditional, " END IF"))?;
+        for write in &self.trailing_writes {
+            write!(f, " {write};")?;
+        }
         f.write_str(" COMMIT TRANSACTION")
     }
 }

@@ -75,9 +75,8 @@ impl TransactionPlan {
     ) -> Result<(BoundTransaction, TransactionKeys), PlanError> {
         check_values(self, values, ctx)?;
         let mut binder = Binder::default();
-        binder
-            .branches
-            .resize_with(self.branches.len(), BoundBranch::default);
+        let branches = self.branches.len() + usize::from(self.has_trailing_writes());
+        binder.branches.resize_with(branches, BoundBranch::default);
         // The SELECT is first, because drivers route by its key.
         let mut selected = Vec::new();
         if let Some(select) = self.select().filter(|read| read.unique_index.is_none()) {
@@ -103,7 +102,7 @@ impl TransactionPlan {
         binder
             .partitions
             .values()
-            .try_for_each(check_written_once)?;
+            .try_for_each(|writers| check_written_once(self, writers))?;
         // Their results follow all others, whose number is known only now.
         if let Some(select) = self.select() {
             selected.extend(binder.lookup(select, values, ctx)?);
@@ -440,19 +439,18 @@ fn check_operand(
 }
 
 /// All writes have one time, so of two values for a cell the larger would win. The changes of a list add up instead.
-/// Only one branch is taken, so each may write the same cell.
-fn check_written_once(writers: &Writers<'_>) -> Result<(), PlanError> {
+/// Only one branch is taken, so each may write the same cell, unless a write behind `END IF` does.
+fn check_written_once(
+    transaction: &TransactionPlan,
+    writers: &Writers<'_>,
+) -> Result<(), PlanError> {
     if writers.len() < 2 {
         return Ok(());
     }
-    let mut written = BTreeSet::new();
-    for (
-        TransactionWrite {
-            plan, branch, span, ..
-        },
-        rows,
-    ) in writers
-    {
+    // The writers are in the order of their branches, so it suffices to keep the last branch of each cell.
+    let mut written = BTreeMap::new();
+    for (write, rows) in writers {
+        let plan = &write.plan;
         let mut own = BTreeSet::new();
         for operation in plan.all_operations() {
             let is_list = matches!(operation.ty, CqlType::List { frozen: false, .. });
@@ -461,10 +459,14 @@ fn check_written_once(writers: &Writers<'_>) -> Result<(), PlanError> {
                     .as_slice()
                     .iter()
                     .map(|row| (!operation.is_static).then_some(&row.start));
-                own.extend(names.map(|row| (*branch, row, operation.number)));
+                own.extend(names.map(|row| (row, operation.number)));
             }
         }
-        if let Some((.., number)) = own.into_iter().find(|cell| !written.insert(*cell)) {
+        let twice = own.into_iter().find(|cell| {
+            let earlier = written.insert(*cell, write.branch);
+            earlier.is_some_and(|branch| branch == write.branch || transaction.is_trailing(write))
+        });
+        if let Some((_, number)) = twice {
             let name = plan
                 .table
                 .column_by_number(number)
@@ -473,7 +475,7 @@ fn check_written_once(writers: &Writers<'_>) -> Result<(), PlanError> {
                 "Transaction contains multiple updates to the same key and fields: {name}"
             ))
             .with_code(DiagnosticCode::Transaction)
-            .at(*span)
+            .at(write.span)
             .help("change each column of a row in one statement"));
         }
     }

@@ -35,6 +35,7 @@ pub struct BoundTransaction {
     pub(super) lets: Vec<Option<usize>>,
     /// The indexes of the results of `SELECT ... FROM`.
     pub(super) selected: Vec<usize>,
+    /// One for each branch of the plan, and one more if there are writes behind `END IF`.
     pub(super) branches: Vec<BoundBranch>,
 }
 
@@ -68,7 +69,7 @@ pub(super) struct DependentWrite {
 }
 
 /// Mutations within the limit of a transaction.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Default)]
 pub(super) struct Written {
     pub(super) mutations: Vec<Mutation>,
     bytes: usize,
@@ -81,12 +82,17 @@ impl Written {
             return Ok(0);
         }
         let bytes = mutation.encoded_len();
+        self.count(bytes)?;
+        self.mutations.push(mutation);
+        Ok(bytes)
+    }
+
+    fn count(&mut self, bytes: usize) -> Result<(), PlanError> {
         self.bytes += bytes;
         if self.bytes > TransactionPlan::BYTES_MAX {
             return Err(TransactionPlan::too_many_bytes());
         }
-        self.mutations.push(mutation);
-        Ok(bytes)
+        Ok(())
     }
 }
 
@@ -132,7 +138,7 @@ impl BoundTransaction {
         self.values.byte_count() + written.sum::<usize>()
     }
 
-    /// Writes the result to `sink`, and returns the mutations; there are none if no branch is taken. `found` has the result of
+    /// Writes the result to `sink`, and returns the mutations of the branch taken and of the writes behind `END IF`. `found` has the result of
     /// each of the [reads](crate::TransactionKeys::reads), and then of each [lookup](crate::TransactionKeys::lookups).
     ///
     /// # Errors
@@ -156,16 +162,17 @@ impl BoundTransaction {
         };
         let taken = self.taken_branch(values, meter).map_err(failed)?;
         self.write_result((found, values), taken, budget, meter, sink)?;
-        let Some(taken) = taken else {
-            return Ok(Vec::new());
-        };
-        let (branch, values) = (
-            item(&self.branches, taken),
-            &self.with_calls(values, Clause::Write(taken), meter)?,
-        );
-        let mutations = self.mutations(branch, found, values, budget)?;
-        test_not_null(&branch.not_null, &mutations, found)?;
-        Ok(mutations)
+        let trailing = self.plan.branches.len()..self.branches.len();
+        let applied = taken.into_iter().chain(trailing);
+        let mut written = Written::default();
+        for index in applied.clone() {
+            let values = &self.with_calls(values, Clause::Write(index), meter)?;
+            let branch = item(&self.branches, index);
+            self.add_mutations(branch, found, values, budget, &mut written)?;
+        }
+        let tests = applied.flat_map(|index| &item(&self.branches, index).not_null);
+        test_not_null(tests, &written.mutations, found)?;
+        Ok(written.mutations)
     }
 
     /// The index of the first branch whose conditions hold. Those behind one that does not hold are not evaluated.
@@ -401,14 +408,17 @@ impl BoundTransaction {
         Ok(shown)
     }
 
-    fn mutations(
+    fn add_mutations(
         &self,
         branch: &BoundBranch,
         found: &[ReadResult],
         values: &dyn BindValues,
         budget: &mut Budget,
-    ) -> Result<Vec<Mutation>, PlanError> {
-        let mut written = branch.independent.clone();
+        written: &mut Written,
+    ) -> Result<(), PlanError> {
+        let Written { mutations, bytes } = &branch.independent;
+        written.count(*bytes)?;
+        written.mutations.extend_from_slice(mutations);
         for DependentWrite {
             statement,
             key,
@@ -429,13 +439,13 @@ impl BoundTransaction {
             }
             written.add(plan.mutation(key.clone(), values, &ctx, &prior)?)?;
         }
-        Ok(written.mutations)
+        Ok(())
     }
 }
 
 /// Tests the rows that result from all writes together, so one statement may set what another leaves out.
-fn test_not_null(
-    tests: &[NotNullTest],
+fn test_not_null<'t>(
+    tests: impl Iterator<Item = &'t NotNullTest>,
     mutations: &[Mutation],
     found: &[ReadResult],
 ) -> Result<(), PlanError> {
