@@ -4,11 +4,12 @@ use std::sync::{Arc, LazyLock};
 
 use bytes::BytesMut;
 use cql_plan::{
-    BindContext, KeyLimits, LiteralValues, Paging, PlanError, PreparedKind, RowSink, Writes,
+    BindContext, KeyLimits, LiteralValues, Paging, PlanError, PreparedKind, RowSink,
+    SchemaBatchPlan, Writes,
 };
 use cql_protocol::{Compression, FrameDecoder, Limits, Peer, Request, Segments};
 use cql_schema::cdc::{CdcLog, log_table};
-use cql_schema::{Keyspace, KeyspaceKind, Replication, Schema, Table};
+use cql_schema::{DryRun, Keyspace, KeyspaceKind, Replication, Schema, Table};
 use cql_types::{
     Bound, ComponentOrder, CqlType, Seconds, TableId, UdtType, Uuid, WriteTime, json, normalize,
     parse_type,
@@ -30,6 +31,7 @@ static TYPES: LazyLock<Vec<CqlType>> = LazyLock::new(|| {
 });
 
 /// `t (pk, c1, c2)`, with a column of each type from `a` to `z`, and a strongly consistent `s` like it, which has a CDC log.
+/// `w` has a unique index and a `NOT NULL` column.
 static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     let mut strong = table("s").to_parts();
     strong.is_strongly_consistent = true;
@@ -46,7 +48,17 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
         .with_table(table("t"))
         .with_table(strong)
         .with_table(log);
-    Schema::from_parts(vec![keyspace], Uuid::nil())
+    let mut schema = Schema::from_parts(vec![keyspace], Uuid::nil());
+    let proposer = &mut DryRun::new(&schema, Vec::new());
+    for text in [
+        "CREATE TABLE w (pk int PRIMARY KEY, v text NOT NULL, n int) WITH transactional_mode = 'full'",
+        "CREATE UNIQUE INDEX ON w (v)",
+    ] {
+        let statement = cql_syntax::parse_statement(text).expect(text);
+        let delta = cql_plan::apply_ddl(&statement, &schema, Some("k"), proposer);
+        schema = delta.expect(text).schema;
+    }
+    schema
 });
 
 fn table(name: &str) -> Table {
@@ -137,10 +149,24 @@ pub(crate) fn cql(bytes: &[u8]) {
                 .finish(&plan, &plan.row_context(values, ctx))
                 .map(drop),
             PreparedKind::Read(plan) => plan.bind(values, ctx, paging).map(drop),
+            PreparedKind::SchemaBatch(plan) => schema_batch(&plan),
             _ => Ok(()),
         }
     });
     drop(bound.map_err(|error| error.render(text)));
+}
+
+/// Each statement is compiled against the schema that those before it have made.
+fn schema_batch(plan: &SchemaBatchPlan) -> Result<(), PlanError> {
+    let mut schema = SCHEMA.clone();
+    let proposer = &mut DryRun::new(&schema, Vec::new());
+    for statement in &plan.statements {
+        let change = cql_plan::compile_ddl(&statement.node, statement.span, &schema, Some("k"))?;
+        if let Ok(delta) = cql_schema::apply(&change, &schema, proposer) {
+            schema = delta.schema;
+        }
+    }
+    Ok(())
 }
 
 /// Any text is scanned for its shape. With the literals that the scan has found, the parameterized
@@ -194,8 +220,10 @@ fn effects(kind: &PreparedKind, values: &LiteralValues) -> Result<String, PlanEr
             let (bound, keys) = plan.bind(values, &CONTEXT, &|_| true)?;
             let reads = Vec::from_iter(keys.reads.iter().map(|(_, command)| command));
             let mut cells = Cells(Vec::new());
-            let mutations = bound.evaluate(&vec![Default::default(); reads.len()], &mut cells)?;
-            return Ok(format!("{reads:?} {:?} {mutations:?}", cells.0));
+            let lookups = &keys.lookups;
+            let found = vec![Default::default(); reads.len() + lookups.len()];
+            let mutations = bound.evaluate(&found, &mut cells)?;
+            return Ok(format!("{reads:?} {lookups:?} {:?} {mutations:?}", cells.0));
         }
         PreparedKind::Write(plan) => plan.bind(values, &CONTEXT, &mut writes)?,
         PreparedKind::Batch(plan) => plan.bind(values, &CONTEXT, &mut writes)?,
