@@ -1,6 +1,7 @@
 """Renames under paged reads, bind markers and a standby."""
 
 import hashlib
+import itertools
 import signal
 import time
 
@@ -134,6 +135,13 @@ def test_a_keyspace_forgets_its_oldest_free_names_and_all_when_it_is_dropped(cql
     assert names() == {"t", *(f"n{number}" for number in range(100, 1_100))}
     cql(f"DROP KEYSPACE {keyspace}")
     assert not names()
+
+
+def test_a_table_forgets_former_names_that_take_too_much_space(cql, keyspace):
+    names = ["v", *(letter * 60_000 for letter in "abcdefgh")]
+    cql(TABLE % ("t", "int"), *(f"ALTER TABLE $t RENAME {old} TO {new}" for old, new in itertools.pairwise(names)))
+    row = cql(f"SELECT column_types FROM system.messina_former_tables WHERE keyspace_name = '{keyspace}'").one()
+    assert sum(map(len, row.column_types)) <= 256 << 10
 
 
 def test_a_failed_build_follows_its_table(cql, keyspace):

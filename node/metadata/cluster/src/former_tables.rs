@@ -21,6 +21,9 @@ use crate::state::ClusterState;
 /// How many names that no table has a keyspace remembers.
 const FREE_NAMES_MAX: usize = 1_000;
 
+/// A longer row forgets the names that no column has, so that it never makes a change too large.
+const ROW_BYTES_MAX: usize = 256 << 10;
+
 /// The rows of a keyspace, by the name of the table.
 type Rows = BTreeMap<String, former::Row>;
 
@@ -80,19 +83,38 @@ pub fn former_table_rows(
     let key = former::Key {
         keyspace_name: name.to_string(),
     };
-    let stored = former::read(&*state.system_cache, &key)?;
+    let stored = || former::read(&*state.system_cache, &key);
     let Some(keyspace) = delta.schema.keyspace(name) else {
-        if !stored.is_empty() {
+        if !stored()?.is_empty() {
             change.add(former::delete_partition(&key, at));
         }
         return Ok(change);
     };
-    let before = Rows::cold_from_iter(stored.into_iter().map(|row| (row.table_name.clone(), row)));
+    let tables = delta.tables.iter().flat_map(|diff| match diff {
+        Diff::Created(table) | Diff::Dropped(table) => [table, table],
+        Diff::Updated { before, after } => [before, after],
+    });
+    let touched = tables.filter_map(|table| state.former_table(name, &table.name));
+    let mut before = Rows::cold_from_iter(touched.map(|row| (row.table_name.clone(), row)));
     let mut after = before.clone();
     for diff in &delta.tables {
         follow(&mut after, diff, at);
     }
-    forget_oldest(&mut after, keyspace);
+    // Most statements add no row, and so need not read the others.
+    if after.keys().any(|name| !before.contains_key(name)) {
+        for row in stored()? {
+            if !before.contains_key(&row.table_name) {
+                // Only their names and ages matter here.
+                let row = former::Row {
+                    column_types: BTreeMap::new(),
+                    ..row
+                };
+                before.insert(row.table_name.clone(), row.clone());
+                after.insert(row.table_name.clone(), row);
+            }
+        }
+        forget_oldest(&mut after, keyspace);
+    }
     for (name, row) in &before {
         if !after.contains_key(name) {
             change.add(former::delete_row(&key, &row.clustering(), at));
@@ -116,7 +138,9 @@ fn follow(rows: &mut Rows, diff: &Diff<Table>, at: WriteTime) {
             }
         }
         Diff::Dropped(table) => {
-            remember(rows, table, at);
+            if is_too_long(remember(rows, table, at)) {
+                rows.remove(&*table.name);
+            }
         }
         Diff::Updated { before, after } if is_rename(before, after) => {
             remember(rows, before, at).is_renamed = true;
@@ -152,7 +176,19 @@ fn remember<'r>(rows: &'r mut Rows, table: &Table, at: WriteTime) -> &'r mut for
         let first = row.column_types.entry(name.to_string());
         first.or_insert_with(|| wire_type(ty));
     }
+    if is_too_long(row) {
+        row.column_types
+            .retain(|name, _| table.column(name).is_some());
+    }
     row
+}
+
+fn is_too_long(row: &former::Row) -> bool {
+    let lengths = row
+        .column_types
+        .iter()
+        .map(|(name, ty)| name.len() + ty.len());
+    lengths.sum::<usize>() > ROW_BYTES_MAX
 }
 
 /// Bounds the rows of free names. That of a name in use stays, because the IDs of statements depend on it.
