@@ -76,6 +76,9 @@ impl Drop for Budget<'_> {
             // A refill would leave the loan free as part of the margin, where another program can take it after each step.
             let mut reserve = disk.data.lock();
             let kept_bytes = disk.needed_bytes(disk.unflushed_bytes.load(Relaxed));
+            // Those who have borrowed beside the step may not have written yet.
+            let promised_bytes = reserve.promised_bytes(disk.clock.monotonic());
+            let kept_bytes = kept_bytes.max(promised_bytes.saturating_sub(loan_bytes));
             reserve.take_back(&*disk.files, repaid_bytes, kept_bytes);
         }
         disk.wake_watcher();
