@@ -27,6 +27,9 @@ const PIECE_ROWS: u64 = 256;
 /// How long one attempt of a hint or repair works on a large deletion: less than a step of a repair may take.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(50);
 
+/// How long a hint or repair waits for the memory of the backlog: no longer than any sender of hints waits.
+const MEMORY_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// Applies writes to tables with views on one shard.
 #[derive(Clone, Copy)]
 pub struct ViewWriter<'r> {
@@ -173,12 +176,19 @@ impl<'r> ViewWriter<'r> {
         let backlog = &self.replica.view_backlog;
         let mut prepared = self.prepare_admitted(&mutations, Extent::Bounded).await?;
         // A page of hints has several frames. If the first ones made it refuse the last, they would do so in every retry.
+        let mut deadline = None;
         while self.origin.level.is_none()
             && prepared.derived.has_pending()
-            && backlog.is_memory_full()
+            && backlog.is_only_memory_full()
         {
             drop(prepared);
-            backlog.await_memory().await;
+            // A hint must not be applied long after its sender has given up.
+            let deadline = deadline.get_or_insert_with(|| Deadline::after(MEMORY_TIMEOUT));
+            let waited = deadline.run(backlog.await_memory()).await;
+            if waited.is_err() {
+                backlog.counters.refused.add(1);
+                return Err(ApplyError::ViewBacklogFull);
+            }
             prepared = Box::pin(self.admit(&mutations, Extent::Bounded)).await?;
         }
         if !prepared.is_deferred()

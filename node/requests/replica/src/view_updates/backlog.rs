@@ -332,13 +332,14 @@ impl ViewBacklog {
     }
 
     /// Whether it is full of updates that are being sent, which soon are delivered or move to the disk.
-    pub(crate) fn is_memory_full(&self) -> bool {
+    pub(crate) fn is_only_memory_full(&self) -> bool {
         self.memory_bytes.get() >= self.memory_limit
+            && self.postponed_bytes.get() / DISK_FACTOR < self.memory_limit
     }
 
-    /// Waits until its memory is not full.
+    /// Waits until that is no longer so.
     pub(crate) async fn await_memory(&self) {
-        while self.is_memory_full() {
+        while self.is_only_memory_full() {
             self.changed.notified().await;
         }
     }
