@@ -90,6 +90,7 @@ pub(super) struct Coordinator<'p> {
     failures: u32,
     /// Why the last round or attempt has failed.
     failure: Option<String>,
+    has_repaired: bool,
 }
 
 /// Sends the steps of a conversion to all nodes.
@@ -145,6 +146,7 @@ impl<'p> Coordinator<'p> {
             slow_attempts: 0,
             failures: 0,
             failure: None,
+            has_repaired: false,
         }
     }
 
@@ -258,14 +260,17 @@ impl<'p> Coordinator<'p> {
         node.group0.convert(id, step).await
     }
 
-    async fn convert(&self, turns: &Semaphore) -> Result<(), Setback> {
+    async fn convert(&mut self, turns: &Semaphore) -> Result<(), Setback> {
         self.check()?;
         let _turn = turns.try_acquire().map_err(|_| {
             Setback::Obstacle(format!("{TABLES_MAX} other tables are being converted"))
         })?;
         // The reason of a failure stays until a round gets anywhere, so that it does not flicker.
         self.report(0, self.failure.clone()).await?;
-        self.round(Pace::First).await?;
+        if !self.has_repaired {
+            self.round(Pace::First).await?;
+            self.has_repaired = true;
+        }
         let (mut last, mut is_urgent) = (self.round(Pace::Throttled).await?, false);
         loop {
             // Each round repairs what was written during the one before. One that is throttled may not gain on the writes.
