@@ -6,8 +6,8 @@ import signal
 import time
 
 import pytest
-from cassandra import DriverException, InvalidRequest
-from cassandra.query import SimpleStatement
+from cassandra import DriverException, InvalidRequest, OperationTimedOut
+from cassandra.query import BatchStatement, SimpleStatement
 from conftest import TIMEOUT
 
 OPTIONS = "cdc = {'enabled': true} AND transactional_mode = 'full' AND tablets = {'min_tablet_count': 1}"
@@ -211,3 +211,14 @@ def test_a_rename_warns_when_it_ends_the_audit_of_a_table(start, connect):
         assert not session.execute("ALTER TABLE k.a RENAME TO b").response_future.warnings
         (warning,) = session.execute("ALTER TABLE k.b RENAME TO c").response_future.warnings
         assert "k.c is no longer audited" in warning
+
+
+def test_a_batch_stores_no_value_of_the_old_type(cql, session, prepare):
+    cql(TABLE % ("t", "int"))
+    old, batch = prepare("INSERT INTO $t (p, v) VALUES (?, ?)"), BatchStatement()
+    batch.add(old, (1, 7))
+    cql(SWAP_COLUMNS)
+    # The driver does not compare the IDs of a batch, so it prepares again until its time is up.
+    with pytest.raises(OperationTimedOut):
+        session.execute(batch, timeout=0.5)
+    assert not cql("SELECT * FROM $t")
