@@ -244,7 +244,7 @@ impl<'a> Clients<'a> {
             _ => _ = self.write(node, &keys, deletes, &mut rng).await,
         }
         self.busy.borrow_mut().retain(|key| !keys.contains(key));
-        if let Some(renamed) = self.renamed.as_ref().filter(|_| rng.one_in(4)) {
+        if let Some(renamed) = self.renamed.as_ref().filter(|_| rng.one_in(6)) {
             Box::pin(renamed.act(self.choose(node), &mut rng)).await;
         }
         self.running.update(|count| count - 1);

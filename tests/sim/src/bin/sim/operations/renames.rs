@@ -5,6 +5,7 @@ use std::time::Duration;
 use cql_schema::Schema;
 use cql_types::Consistency::{One, Quorum};
 use cql_types::Uuid;
+use messina_tests::client::{ClientError, SUPERUSER, one};
 use node_cluster::{ClusterState, Tablet};
 use node_env::{Rng as _, SeededRng};
 use tokio::time::timeout;
@@ -30,6 +31,13 @@ pub(super) fn is_renamed_table(name: &str) -> bool {
 
 fn schema_of(host: &Host) -> Option<Schema> {
     Some(host.shared()?.published.load().schema.clone())
+}
+
+/// Gives the ID of the statement.
+async fn prepare_read(host: &Host, table: &str) -> Result<Vec<u8>, ClientError> {
+    let mut client = host.log_in(0, SUPERUSER).await?;
+    let select = format!("SELECT c FROM k.{table} WHERE p = 0");
+    Ok(client.prepare(&select).await?.id)
 }
 
 fn batch(version: Option<Uuid>, statements: &[String]) -> String {
@@ -67,7 +75,7 @@ impl<'a> RenamedTables<'a> {
 
     /// One act of a client, through this node.
     pub(super) async fn act(&self, node: usize, rng: &mut SeededRng) {
-        let (world, choice) = (self.world, rng.below(16));
+        let (world, choice) = (self.world, rng.below(10));
         let at = if choice == 0 { 1 } else { rng.index(2) };
         let table = &self.tables[at];
         let Some(names) = self.names(table, node).await else {
@@ -97,18 +105,20 @@ impl<'a> RenamedTables<'a> {
                 batch(schema.map(|schema| schema.version()), &statements)
             }
             3 => refused_batch(&names, rng),
-            4..=6 => {
+            4 | 5 => {
                 table.read(world, node, Quorum).await;
                 return;
             }
             _ => return table.insert(world, node, &names, n).await,
         };
-        // The first read leaves its plan in the node's cache.
-        self.check_name(node, &names[0]).await;
+        let (host, name) = (world.host(node), &names[0]);
+        let prepared = timeout(SCHEMA_WAIT, prepare_read(&host, name)).await;
         if let Ok(Ok(_)) = timeout(SCHEMA_WAIT, world.request(node, One, &change)).await {
             self.count_rename(table, choice == 2);
         }
-        self.check_name(node, &names[0]).await;
+        if let Ok(Ok(id)) = prepared {
+            let _maybe_slow = timeout(SCHEMA_WAIT, self.check_read(&host, name, &id)).await;
+        }
     }
 
     async fn names(&self, table: &Renames, node: usize) -> Option<Names> {
@@ -125,16 +135,18 @@ impl<'a> RenamedTables<'a> {
         let _maybe_renamed = self.world.request(node, One, &alter).await;
     }
 
-    /// A read must mean the table that its node knows by this name, and fail if there is none.
-    async fn check_name(&self, node: usize, name: &str) {
-        let host = self.world.host(node);
-        let before = schema_of(&host).map(|schema| schema.version());
-        let select = format!("SELECT c FROM k.{name} WHERE p = 0");
-        let response = self.world.request(node, One, &select).await;
-        let schema = schema_of(&host).filter(|schema| Some(schema.version()) == before);
-        let (Ok(cells), Some(schema)) = (response, schema) else {
+    /// A prepared read must mean the table that its node knows by this name, and fail if there is none.
+    async fn check_read(&self, host: &Host, name: &str, id: &[u8]) {
+        let before = schema_of(host).map(|schema| schema.version());
+        let Ok(mut client) = host.log_in(0, SUPERUSER).await else {
             return;
         };
+        let response = client.execute(id, &one()).await;
+        let schema = schema_of(host).filter(|schema| Some(schema.version()) == before);
+        let (Ok(response), Some(schema)) = (response, schema) else {
+            return;
+        };
+        let cells = Vec::from_iter(response.cells().into_iter().flatten().flatten());
         let named = schema.table("k", name);
         let named = named.unwrap_or_else(|| panic!("the former name {name} still means a table"));
         let owner = self.tables.iter().find(|table| table.is(named)).unwrap();
