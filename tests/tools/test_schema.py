@@ -276,8 +276,7 @@ def test_a_unique_index_comes_after_the_option_that_forbids_it(project):
     declare(project, table % (", default_ttl = 30d", ""))
     project.run("apply")
     declare(project, table % ("", "index by_email on email unique; "))
-    assert "DESTRUCTIVE: writes that give email a duplicate or a TTL fail" in project.run("apply", status=1)
-    project.run("apply", "--allow-destructive")
+    project.run("apply")
     assert project.run("plan") == NO_CHANGES
 
 
@@ -321,7 +320,7 @@ def test_rows_that_violate_a_new_unique_index_are_named(project):
     for key in [1, 2]:
         project.cql(f"INSERT INTO KS.t (id, v) VALUES ({key}, 7)")
     declare(project, table % "index by_v on v unique; ")
-    first = project.start("apply", "--allow-destructive", project.file)
+    first = project.start("apply", project.file)
     output, problems = first.communicate(timeout=TIMEOUT)
     assert f"the build of {project.keyspace}.by_v has stopped" in problems
     assert first.returncode == 2 and "matches" not in output

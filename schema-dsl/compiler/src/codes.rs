@@ -113,9 +113,9 @@ codes! {
     B208 "WIRE: the mask of a column changed"
         "Roles without `UNMASK` read other values, and need `SELECT_MASKED` to filter by a masked column.\n\
          Keep the mask, or raise the level once the permissions of all clients fit."
-    B209 "WIRE: a column has a new constraint or unique index, or expires its rows"
+    B209 "WIRE: a column has a new constraint, or expires its rows"
         "Writes that succeeded can fail, or rows that clients expect can be deleted.\n\
-         Undo the change, or raise the level once all clients are ready for it."
+         Remove the attribute, or raise the level once all clients are ready for it."
     B210 "WIRE: a function or aggregate was removed, or has other types"
         "Queries that call it fail, or get values of another type.\n\
          Keep it until no query calls it; add a changed one under a new name."

@@ -439,7 +439,14 @@ impl Writer<'_> {
             Change::Option(Owner::Table(table), spec, _, ref mode) => {
                 self.conversion(table, spec, mode)
             }
-            Change::IndexAdded(table, is) => Draft::create_index(table, is),
+            Change::IndexAdded(table, is) => {
+                // It is only a note, because scripts add unique indexes without `--allow-destructive`.
+                let note = format!(
+                    "writes that give {} a duplicate or a TTL will fail",
+                    is.target()
+                );
+                Draft::create_index(table, is).notes(is.is_unique.then_some(note))
+            }
             Change::IndexChanged((owner, was), (table, is)) => {
                 let drop = self.drop_index(owner, was, place);
                 return vec![drop, Draft::create_index(table, is).last()];

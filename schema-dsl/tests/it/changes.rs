@@ -650,27 +650,16 @@ fn a_unique_index_that_cannot_stay_is_not_dropped_silently(
     assert_eq!(plan.caveat(), None);
 }
 
-#[rstest]
-#[case::the_first("", "index j on a unique", true)]
-#[case::ignoring_case("index i on a unique", FOLDED, true)]
-#[case::heeding_case(FOLDED, "index i on a unique", false)]
-#[case::on_a_new_column("", "column b int?; index j on (a, b) unique", false)]
-#[case::not_unique("", "index j on a", false)]
-fn a_new_unique_index_is_a_risk_if_it_can_refuse_writes_that_worked(
-    #[case] kept: &str,
-    #[case] added: &str,
-    #[case] is_risk: bool,
-) {
-    let (old, new) = (accounts(kept), accounts(&format!("{kept}\n{added}")));
+#[test]
+fn a_new_unique_index_has_a_note_and_needs_no_consent() {
+    let (old, new) = (accounts(""), accounts("index j on a unique"));
     let plan = cluster(&old).reach(&files(&new));
-    assert_eq!(
-        plan.steps.iter().any(Step::is_destructive),
-        is_risk,
+    assert!(
+        plan.to_string().contains("a duplicate or a TTL will fail"),
         "{plan}"
     );
-    assert_eq!(codes(&old, &new), Vec::from_iter(is_risk.then_some("B209")));
-    let fresh = cluster("").reach(&files(&new));
-    assert!(!fresh.steps.iter().any(Step::is_destructive), "{fresh}");
+    assert!(!plan.steps.iter().any(Step::is_destructive), "{plan}");
+    assert!(codes(&old, &new).is_empty());
 }
 
 #[rstest]

@@ -70,6 +70,7 @@ fn describe(difference: &Difference<'_>, new: &Model) -> Vec<Finding> {
         | Change::Constraints(.., false)
         | Change::TtlColumnRemoved(_)
         | Change::Comment(..)
+        | Change::IndexAdded(..)
         | Change::ViewAdded(_) => marked(codes::B212, ""),
         Change::Annotation((_, kind), ..) => match kind {
             AnnotationKind::Comment => marked(codes::B401, "the comment "),
@@ -134,7 +135,6 @@ fn describe(difference: &Difference<'_>, new: &Model) -> Vec<Finding> {
             codes::B209,
             format!("{} now expires its rows", column_of(table, is)),
         ),
-        Change::IndexAdded(table, is) => marked(codes::B209, &new_index(table, is)),
         Change::IndexChanged((table, was), _) => index(table, was, "changed"),
         Change::IndexRemoved(table, was) => index(table, was, "was removed"),
         Change::ViewChanged(was, is) if was.has_same_rows(is) => view(is, "has other columns"),
@@ -157,15 +157,6 @@ fn option(owner: Owner<'_>, spec: &OptionSpec, new: &Model) -> Option<String> {
 
 fn renamed(subject: &str, former: &str) -> Vec<Finding> {
     vec![(codes::B213, format!("{subject} was called `{former}`"))]
-}
-
-/// How a finding begins.
-fn new_index(table: &Table, index: &Index) -> String {
-    format!(
-        "{} has the new unique index `{}`: ",
-        full(table),
-        index.name
-    )
 }
 
 fn index(table: &Table, index: &Index, what: &str) -> Vec<Finding> {

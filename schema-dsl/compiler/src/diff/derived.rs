@@ -49,24 +49,6 @@ fn implies(index: &Index, other: &Index) -> bool {
         && (ignores_case(index) || !ignores_case(other))
 }
 
-/// A unique index is a new constraint, unless no earlier write has named all its columns, or they had such an index.
-fn constraint(old: &Schema, table: &Table, is: &Index) -> Risk {
-    let is_same = |was: &Index| implies(was, is) && was.columns().count() == is.columns().count();
-    match old.table(&table.keyspace, &table.name) {
-        Some(before)
-            if is.is_unique
-                && is.columns().all(|name| before.column(name).is_some())
-                && !before.indexes.iter().any(is_same) =>
-        {
-            Risk::Breaks(format!(
-                "writes that give {} a duplicate or a TTL fail",
-                is.target()
-            ))
-        }
-        Some(_) | None => Risk::Safe,
-    }
-}
-
 pub(super) fn compare_indexes(old: &Schema, new: &Schema, report: &mut Report<'_>) {
     let (older, newer) = (by_name(old), by_name(new));
     for (table, was) in old.indexes() {
@@ -74,8 +56,7 @@ pub(super) fn compare_indexes(old: &Schema, new: &Schema, report: &mut Report<'_
         match newer.get(&(&*table.keyspace, &*was.name)) {
             Some((owner, is)) if owner.name == table.name && is.is_like(was) => {}
             Some(&(owner, is)) => {
-                let risk = index_rebuild(was, &format!("CQL cannot alter the index {name}"))
-                    .and(constraint(old, owner, is));
+                let risk = index_rebuild(was, &format!("CQL cannot alter the index {name}"));
                 let change = Change::IndexChanged((table, was), (owner, is));
                 report(change.at(was.span, is.span).risks(risk));
             }
@@ -100,8 +81,7 @@ pub(super) fn compare_indexes(old: &Schema, new: &Schema, report: &mut Report<'_
     }
     for (table, is) in new.indexes() {
         if !older.contains_key(&(&*table.keyspace, &*is.name)) {
-            let risk = constraint(old, table, is);
-            report(Change::IndexAdded(table, is).at(None, is.span).risks(risk));
+            report(Change::IndexAdded(table, is).at(None, is.span));
         }
     }
 }
