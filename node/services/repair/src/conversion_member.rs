@@ -296,7 +296,8 @@ async fn check_views(node: &RepairContext, tables: &[TableId]) -> Result<(), Nod
     let (required, _) = stored.map_err(|error| NodeError::Failed(error.to_string()))?;
     if required.into_iter().any(|(view, _)| tables.contains(&view)) {
         return Err(not_ready(
-            "has yet to check a view that may have lost updates; see `messina nodetool tasks list view_check`",
+            "has yet to check a view that may have lost updates, or has found rows in it that only an operator may repair; \
+             see `messina nodetool tasks list view_check` and `messina nodetool health` on that node",
         ));
     }
     Ok(())

@@ -1,9 +1,13 @@
 //! A repair brings back the view rows that a write has replaced which the base table has lost.
 
+use std::time::Duration;
+
 use cql_mutation::{Deletion, Liveness, Mutation, RowBuilder};
 use cql_types::Consistency::{All, One};
 use cql_types::WriteTime;
+use node_coordinator::RequiredChecks;
 use rstest::rstest;
+use tokio::time::sleep;
 
 use super::super::{Member, NODES};
 use super::{
@@ -91,6 +95,9 @@ fn an_automatic_check_leaves_the_base_table_alone_and_reports_the_row() {
         let found = problems();
         let names_view = |one: &String| one.starts_with("k.by_v differs in 1 rows");
         assert!(found.iter().any(names_view), "{found:?}");
+        let store = RequiredChecks::new(first.node.shards[0].service.executor.coordinator());
+        sleep(Duration::from_secs(2)).await;
+        assert!(!store.load().await.unwrap().0.is_empty());
 
         // The lost write comes back, as from a hint.
         let late = format!("UPDATE k.t USING TIMESTAMP 10 SET v = 99 {ROW}");
@@ -102,6 +109,9 @@ fn an_automatic_check_leaves_the_base_table_alone_and_reports_the_row() {
         let rows = first.request(All, "SELECT v FROM k.by_v").await;
         assert_eq!(rows.unwrap(), [99]);
         assert_eq!(problems(), Vec::<String>::new());
+        // A conversion would wait for it.
+        sleep(Duration::from_secs(2)).await;
+        assert!(store.load().await.unwrap().0.is_empty());
     });
 }
 

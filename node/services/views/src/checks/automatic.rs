@@ -48,6 +48,8 @@ struct AutomaticChecks<'r> {
     store: RequiredChecks,
     /// Changed in the same poll in which the write to the store gets its time, so that the two agree.
     pending: RefCell<BTreeMap<TableId, Pending>>,
+    /// The views whose checks have ended, but stay stored because rows still differ.
+    differing: RefCell<BTreeSet<TableId>>,
     /// Draws the jitter of [`BACKOFF`].
     rng: RefCell<SeededRng>,
 }
@@ -68,6 +70,7 @@ async fn serve_with_retries(node: ViewCheckContext, coordinator: Rc<Coordinator>
         coordinator: &coordinator,
         store: RequiredChecks::new(&coordinator),
         pending: RefCell::default(),
+        differing: RefCell::default(),
         rng: RefCell::new(rng),
     };
     loop {
@@ -202,8 +205,23 @@ impl AutomaticChecks<'_> {
                     self.end_attempt(&pending).await?;
                 }
             }
+            self.forget_repaired().await?;
             sleep(POLL_PERIOD).await;
         }
+    }
+
+    /// Removes the stored checks of views in which an operator's check has since found no rows that differ.
+    async fn forget_repaired(&self) -> Result<(), ViewCheckError> {
+        let views = self.differing.borrow().clone();
+        for view in views {
+            let rows = self.node.view_checks.unrepaired.lock().get(&view).copied();
+            let is_pending = self.pending.borrow().contains_key(&view);
+            if rows.is_none_or(|rows| rows == 0) && !is_pending {
+                self.store.remove(view).await?;
+                self.differing.borrow_mut().remove(&view);
+            }
+        }
+        Ok(())
     }
 
     fn is_ready(&self, pending: &Pending) -> bool {
@@ -280,6 +298,7 @@ impl AutomaticChecks<'_> {
         }
         self.pending.borrow_mut().remove(&view);
         if self.must_repeat(&began.task) {
+            self.differing.borrow_mut().insert(view);
             return Ok(());
         }
         self.store.remove(view).await

@@ -49,7 +49,10 @@ impl Renames {
     /// What follows `CREATE TABLE`.
     pub(crate) fn definition(&self) -> String {
         let ([a, b], n) = (self.letters, self.first);
-        format!("k.r{n} (p int, c int, {a}{n} int, {b}{n} int, PRIMARY KEY (p, c))")
+        // Lost Paxos state heals only after the propagation delay.
+        format!(
+            "k.r{n} (p int, c int, {a}{n} int, {b}{n} int, PRIMARY KEY (p, c)) WITH tombstone_gc = {{'propagation_delay_in_seconds': 60}}"
+        )
     }
 
     pub(crate) fn is(&self, table: &Table) -> bool {

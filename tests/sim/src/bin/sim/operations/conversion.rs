@@ -6,7 +6,7 @@ use tokio::time::{sleep, timeout};
 
 use super::cluster::{Cluster, SECOND};
 use super::plan::Feature;
-use crate::world::random_duration;
+use crate::world::{TIMEOUT, World, random_duration};
 
 fn alter(table: &str, mode: &str) -> String {
     format!("ALTER TABLE k.{table} WITH transactional_mode = '{mode}'")
@@ -36,6 +36,22 @@ pub(super) async fn request_beside_rounds(cluster: &Cluster<'_>, mut rng: Seeded
     }
 }
 
+/// A conversion waits for the rows of a view that an automatic check must leave, so the operator does what health says.
+async fn repair_reported_views(world: &World) {
+    for host in world.hosts() {
+        let is_reported = host.shared().is_some_and(|node| {
+            let problems = node.view_checks.problems(&node.published.load().schema);
+            problems.iter().any(|one| one.starts_with("k.v differs"))
+        });
+        if is_reported {
+            let checking = host.call(TIMEOUT, async |node| {
+                messina::check_view(&node, "k", "v", true).await
+            });
+            let _maybe_failed = checking.await;
+        }
+    }
+}
+
 /// Once all is healed, the conversions must end.
 pub(super) async fn finish(cluster: &Cluster<'_>) {
     if !cluster.plan.has(Feature::Conversion) {
@@ -54,9 +70,11 @@ pub(super) async fn finish(cluster: &Cluster<'_>) {
             world.count("conversions beside procedures");
         }
         cluster.clients.insist(One, &alter(table, "full")).await;
-        world
-            .until("a table is converted", SECOND, is_converted)
-            .await;
+        let has_ended = async || {
+            repair_reported_views(world).await;
+            is_converted().await
+        };
+        world.until("a table is converted", SECOND, has_ended).await;
     }
     if let Some(renamed) = &cluster.clients.renamed {
         Box::pin(renamed.finish()).await;
