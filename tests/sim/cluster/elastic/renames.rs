@@ -77,7 +77,9 @@ fn a_read_does_not_go_on_in_another_table() {
         let first = client.query_with(SELECT, &parameters).await.unwrap();
         let position = first.rows().unwrap().metadata.paging_state.as_deref();
         parameters.paging_state = Some(position.unwrap());
-        member.run(One, REPLACE).await;
+        // After a rename, a paging state that names no table is refused too.
+        member.run(One, "DROP TABLE k.t").await;
+        member.run(One, TABLE).await;
         client.query_with(SELECT, &parameters).await.is_err()
     });
 }
