@@ -33,36 +33,33 @@ pub fn wire_type(ty: &CqlType) -> String {
     ty.freeze().to_string()
 }
 
-impl ClusterState {
-    fn former_table(&self, keyspace: &str, name: &str) -> Option<former::Row> {
-        let key = former::Key {
-            keyspace_name: keyspace.to_owned(),
-        };
-        let place = former::Clustering {
-            table_name: name.to_owned(),
-        };
-        former::read_row(&*self.system_cache, &key, &place).ok()?
-    }
+fn former_table(state: &ClusterState, keyspace: &str, name: &str) -> Option<former::Row> {
+    let key = former::Key {
+        keyspace_name: keyspace.to_owned(),
+    };
+    let place = former::Clustering {
+        table_name: name.to_owned(),
+    };
+    former::read_row(&*state.system_cache, &key, &place).ok()?
+}
 
-    /// Whether a table of this name has seen a rename.
-    #[must_use]
-    pub fn was_renamed(&self, keyspace: &str, name: &str) -> bool {
-        self.former_table(keyspace, name)
-            .is_some_and(|row| row.is_renamed)
-    }
+/// Whether a table of this name has seen a rename.
+#[must_use]
+pub fn was_renamed(state: &ClusterState, keyspace: &str, name: &str) -> bool {
+    former_table(state, keyspace, name).is_some_and(|row| row.is_renamed)
+}
 
-    /// The columns of a table whose names had another type before a rename.
-    #[must_use]
-    pub fn retyped_columns<'t>(&self, table: &'t Table) -> Vec<&'t Column> {
-        let Some(row) = self.former_table(&table.keyspace, &table.name) else {
-            return Vec::new();
-        };
-        let is_retyped = |column: &&Column| {
-            let first = row.column_types.get(&*column.name);
-            first.is_some_and(|first| *first != wire_type(&column.ty))
-        };
-        Vec::from_iter(table.columns().iter().filter(is_retyped))
-    }
+/// The columns of a table whose names had another type before a rename.
+#[must_use]
+pub fn retyped_columns<'t>(state: &ClusterState, table: &'t Table) -> Vec<&'t Column> {
+    let Some(row) = former_table(state, &table.keyspace, &table.name) else {
+        return Vec::new();
+    };
+    let is_retyped = |column: &&Column| {
+        let first = row.column_types.get(&*column.name);
+        first.is_some_and(|first| *first != wire_type(&column.ty))
+    };
+    Vec::from_iter(table.columns().iter().filter(is_retyped))
 }
 
 /// The rows that keep the types of the names which a delta frees.
@@ -94,7 +91,7 @@ pub fn former_table_rows(
         Diff::Created(table) | Diff::Dropped(table) => [table, table],
         Diff::Updated { before, after } => [before, after],
     });
-    let touched = tables.filter_map(|table| state.former_table(name, &table.name));
+    let touched = tables.filter_map(|table| former_table(state, name, &table.name));
     let mut before = Rows::cold_from_iter(touched.map(|row| (row.table_name.clone(), row)));
     let mut after = before.clone();
     for diff in &delta.tables {

@@ -56,7 +56,7 @@ pub use cdc_rows::{cdc_generation_rows, cdc_streams_timestamp};
 pub use conversion::{Conversion, ConversionStage};
 pub use drain::{Drain, VersionHold};
 pub use feature::{ClusterFeature, PREVIOUS_RELEASE};
-pub use former_tables::{former_table_rows, wire_type};
+pub use former_tables::{former_table_rows, retyped_columns, was_renamed, wire_type};
 pub use healing::Healing;
 pub use hex_id::HexId;
 pub use identity::StoredIdentity;

@@ -411,7 +411,7 @@ impl Statement {
         let tables = self
             .table_ids()
             .filter_map(|id| state.schema.table_by_id(id));
-        let mut retyped = tables.flat_map(|table| state.retyped_columns(table));
+        let mut retyped = tables.flat_map(|table| node_cluster::retyped_columns(state, table));
         retyped.any(|column| {
             let is_named = may_name(&self.text, &column.name);
             self.markers.iter().any(|marker| match &marker.source {

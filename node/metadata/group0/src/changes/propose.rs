@@ -107,7 +107,7 @@ impl Proposer for Ids<'_> {
     }
 
     fn was_renamed(&self, keyspace: &str, name: &str) -> bool {
-        self.state.was_renamed(keyspace, name)
+        node_cluster::was_renamed(self.state, keyspace, name)
     }
 
     fn adds_missing_replicas(&self) -> bool {

@@ -21,7 +21,7 @@ use crate::error::{NodeError, RepairError};
 use crate::message::{ConvertStep, Pace, RoundReport, Step};
 use crate::participant::Participant;
 
-/// So many tables are repaired for their conversions at once. One that waits does not count.
+/// The most tables that are converted at once. One that waits for an obstacle does not count.
 pub(super) const TABLES_MAX: usize = 8;
 /// Between two looks at who leads, and at an obstacle.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
