@@ -102,6 +102,22 @@ pub fn schema_events(
             let is_repeated = kind == ChangeKind::Created && has_view(name);
             once((kind, name)).chain(is_repeated.then_some((ChangeKind::Updated, name)))
         });
+        // The Python driver skips an event that equals one which it has yet to handle, and would handle that one before it
+        // knows the new name of the base table.
+        let has_new_base = |name: &str| {
+            let base = has.get(name).and_then(|view| view.view.as_ref());
+            let base = base.and_then(|view| before.table_by_id(view.base));
+            base.is_some_and(|old| {
+                after
+                    .table_by_id(old.id)
+                    .is_some_and(|now| now.name != old.name)
+            })
+        };
+        let views = views.into_iter().flat_map(|(kind, name)| {
+            let is_repeated = kind == ChangeKind::Updated && has_new_base(name);
+            let created = is_repeated.then_some((ChangeKind::Created, name));
+            created.into_iter().chain(once((kind, name)))
+        });
         let tables = tables.chain(views);
         events.extend(tables.map(|(kind, name)| event(kind, ChangeTarget::Table, new, Some(name))));
     }
