@@ -104,17 +104,11 @@ pub fn schema_events(
         });
         // The Python driver skips an event that equals one which it has yet to handle, and would handle that one before it
         // knows the new name of the base table.
-        let has_new_base = |name: &str| {
-            let base = has.get(name).and_then(|view| view.view.as_ref());
-            let base = base.and_then(|view| before.table_by_id(view.base));
-            base.is_some_and(|old| {
-                after
-                    .table_by_id(old.id)
-                    .is_some_and(|now| now.name != old.name)
-            })
-        };
         let views = views.into_iter().flat_map(|(kind, name)| {
-            let is_repeated = kind == ChangeKind::Updated && has_new_base(name);
+            let is_repeated = kind == ChangeKind::Updated
+                && has
+                    .get(name)
+                    .is_some_and(|view| has_renamed_base(view, before, after));
             let created = is_repeated.then_some((ChangeKind::Created, name));
             created.into_iter().chain(once((kind, name)))
         });
@@ -150,6 +144,12 @@ fn has_kept_name(tables: &Objects<Table>, table: &Table) -> bool {
     tables
         .get(&table.name)
         .is_some_and(|now| now.id == table.id)
+}
+
+fn has_renamed_base(view: &Table, before: &Schema, after: &Schema) -> bool {
+    let base = view.view.as_ref().map(|view| view.base);
+    let both = base.and_then(|id| before.table_by_id(id).zip(after.table_by_id(id)));
+    both.is_some_and(|(old, new)| old.name != new.name)
 }
 
 /// The names of objects that are gone.
