@@ -16,6 +16,7 @@ pub enum SaslMechanism {
 }
 
 /// How to reach a topic.
+#[derive(Clone)]
 pub struct KafkaOptions {
     /// `HOST:PORT` of the bootstrap brokers.
     pub brokers: Vec<String>,
@@ -27,7 +28,7 @@ pub struct KafkaOptions {
     pub mechanism: SaslMechanism,
     /// `None` for unencrypted connections.
     pub tls: Option<Tls>,
-    /// For reaching a bootstrap broker.
+    /// For reaching a broker, and logging in.
     pub connect_timeout: Duration,
     /// For each request.
     pub request_timeout: Duration,
@@ -52,12 +53,32 @@ pub struct KafkaError {
     pub is_permanent: bool,
 }
 
+impl KafkaError {
+    /// One that may pass.
+    #[must_use]
+    pub const fn transient(message: String) -> Self {
+        Self {
+            message,
+            is_permanent: false,
+        }
+    }
+
+    /// One that would happen again.
+    #[must_use]
+    pub const fn permanent(message: String) -> Self {
+        Self {
+            message,
+            is_permanent: true,
+        }
+    }
+}
+
 /// The connections to the leaders of a topic's partitions.
 #[async_trait::async_trait]
 pub trait KafkaTopic: Send + Sync {
     /// How many partitions it had when it was opened; at least one.
     fn partitions(&self) -> usize;
 
-    /// Appends one batch, and returns when all in-sync replicas have it.
-    async fn append(&self, partition: usize, records: Vec<KafkaRecord>) -> Result<(), KafkaError>;
+    /// Appends the records of each partition in order, and returns when all in-sync replicas have them.
+    async fn append(&self, partitions: Vec<Vec<KafkaRecord>>) -> Result<(), KafkaError>;
 }

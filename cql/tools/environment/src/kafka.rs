@@ -1,156 +1,248 @@
-//! The producer of `messina changes`, on `rskafka`, which always asks for `acks=all`.
+//! The producer of `messina changes`. It waits for all in-sync replicas, and is not idempotent.
+//!
+//! It takes only the protocol from `rskafka`, whose clients dial brokers in turn without a time
+//! limit, and send a throttled batch again although the broker has it.
 
+mod connection;
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use cql_client::{KafkaError, KafkaOptions, KafkaRecord, KafkaTopic, SaslMechanism};
-use futures_util::{StreamExt, TryStreamExt, stream};
-use node_env::{Clock as _, SystemClock};
-use rskafka::BackoffConfig;
-use rskafka::chrono::DateTime;
-use rskafka::client::error::{Error, ProtocolError};
-use rskafka::client::partition::{Compression, PartitionClient, UnknownTopicHandling};
-use rskafka::client::{Client, ClientBuilder, Credentials, SaslConfig};
-use rskafka::record::Record;
+use cql_client::{KafkaError, KafkaOptions, KafkaRecord, KafkaTopic};
+use futures_util::StreamExt;
+use futures_util::future::join_all;
+use futures_util::stream::FuturesUnordered;
+use rskafka::client::error::ProtocolError;
+use tokio::sync::Mutex;
 
-use crate::tls::client_tls;
+use self::connection::{Batch, Connection};
 
-/// Partitions whose leaders are looked up at once.
-const LOOKUPS: usize = 16;
-/// What the library puts around the cause of a failure, once for each of its layers.
-const WRAPPING: &str = "Retry exceeded deadline. Source: ";
+/// Half of what a broker takes by default. A larger record is a batch of its own.
+const BATCH_BYTES: usize = 512 << 10;
+/// A request takes no further batch from this size on.
+const REQUEST_BYTES: usize = 1 << 20;
+/// The time for the brokers to learn of a new leader.
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 pub(crate) struct Producer {
-    partitions: Vec<PartitionClient>,
-    timeout: Duration,
-    clock: SystemClock,
+    options: KafkaOptions,
+    partitions: usize,
+    leaders: Mutex<Vec<Leader>>,
+    /// It shrinks when a batch is refused, because reading the topic's limit needs another permission.
+    batch_bytes: AtomicUsize,
+}
+
+/// A broker, and the partitions that it leads.
+struct Leader {
+    address: String,
+    partitions: BTreeSet<i32>,
+    /// It is opened for the first record, so a broker that gets none may be down.
+    connection: Option<Connection>,
+}
+
+/// The records of a partition that are not yet acknowledged.
+struct Queue {
+    partition: i32,
+    records: VecDeque<KafkaRecord>,
 }
 
 impl Producer {
     pub(crate) async fn open(options: &KafkaOptions) -> Result<Self, KafkaError> {
-        let (name, timeout) = (&options.topic, options.request_timeout);
-        let client = connect(options).await?;
-        let topics = within(timeout, client.list_topics()).await?;
-        let topic = topics.into_iter().find(|topic| topic.name == *name);
-        // A broker that is starting may not know the topic yet.
-        let topic = topic
-            .filter(|topic| !topic.partitions.is_empty())
-            .ok_or_else(|| {
-                transient(format!(
-                    "there is no topic {name}; create it, and let this user describe and write it"
-                ))
-            })?;
-        let open = |index| {
-            within(
-                timeout,
-                client.partition_client(name.clone(), index, UnknownTopicHandling::Error),
-            )
-        };
-        let partitions = stream::iter(topic.partitions).map(open).buffered(LOOKUPS);
+        let (partitions, leaders) = look_up(options, &[]).await?;
         Ok(Self {
-            partitions: partitions.try_collect().await?,
-            timeout,
-            clock: SystemClock::new(),
+            options: options.clone(),
+            partitions,
+            leaders: Mutex::new(leaders),
+            batch_bytes: AtomicUsize::new(BATCH_BYTES),
         })
     }
-}
 
-async fn connect(options: &KafkaOptions) -> Result<Client, KafkaError> {
-    // The caller retries, because the library would do so for ever and in silence.
-    let backoff = BackoffConfig {
-        init_backoff: Duration::from_millis(50),
-        deadline: Some(Duration::from_millis(100)),
-        ..BackoffConfig::default()
-    };
-    let builder = ClientBuilder::new(options.brokers.clone());
-    let mut builder = builder.client_id("messina-changes").backoff_config(backoff);
-    if let Some(tls) = &options.tls {
-        // Without a contact point, each broker's certificate must have the name that is dialled.
-        let tls = client_tls(tls, "").map_err(permanent)?;
-        builder = builder.tls_config(tls.into_config());
-    }
-    if let Some((user, password)) = options.login.clone() {
-        let credentials = Credentials::new(user, password);
-        builder = builder.sasl_config(match options.mechanism {
-            SaslMechanism::Plain => SaslConfig::Plain(credentials),
-            SaslMechanism::ScramSha256 => SaslConfig::ScramSha256(credentials),
-            SaslMechanism::ScramSha512 => SaslConfig::ScramSha512(credentials),
+    /// Drains the queues at all leaders at once.
+    async fn deliver(
+        &self,
+        leaders: &mut [Leader],
+        queues: &mut [Queue],
+    ) -> Result<(), KafkaError> {
+        let mut rest: Vec<_> = queues.iter_mut().collect();
+        rest.retain(|queue| !queue.records.is_empty());
+        let mut drains = Vec::new();
+        for leader in leaders {
+            let own = rest.extract_if(.., |queue| leader.partitions.contains(&queue.partition));
+            let own = own.collect();
+            drains.push(self.drain(leader, own));
+        }
+        // A request that is abandoned could arrive after its retry, so a failure waits for the others.
+        let results = join_all(drains).await;
+        let leaderless = rest.first().map(|queue| {
+            let (partition, topic) = (queue.partition, &self.options.topic);
+            KafkaError::transient(format!(
+                "partition {partition} of {topic} has no leader; check the brokers"
+            ))
         });
+        let errors = results
+            .into_iter()
+            .filter_map(Result::err)
+            .chain(leaderless);
+        errors
+            .max_by_key(|error| error.is_permanent)
+            .map_or(Ok(()), Err)
     }
-    within(options.connect_timeout, builder.build()).await.map_err(|error| {
-        transient(format!(
-            "cannot connect to {}: {error}; check the address, and that --kafka-ssl and the login fit the listener",
-            options.brokers.join(",")
-        ))
-    })
+
+    /// A partition has one batch in flight at most, so a refusal cannot reorder its records.
+    async fn drain(
+        &self,
+        leader: &mut Leader,
+        mut queues: Vec<&mut Queue>,
+    ) -> Result<(), KafkaError> {
+        while !queues.is_empty() {
+            let connection = match &mut leader.connection {
+                Some(connection) => connection,
+                none => none.insert(Connection::open(&self.options, &leader.address).await?),
+            };
+            let limit = self.batch_bytes.load(Ordering::Relaxed);
+            let (mut batches, mut sizes, mut total) = (Vec::new(), Vec::new(), 0);
+            for queue in &queues {
+                let (batch, bytes) = queue.first_batch(limit);
+                sizes.push((batch.records.len(), bytes));
+                batches.push(batch);
+                total += bytes;
+                if total >= REQUEST_BYTES {
+                    break;
+                }
+            }
+            let refusals = connection.produce(&self.options, batches).await?;
+            let mut result = Ok(());
+            for ((queue, (count, bytes)), refusal) in queues.iter_mut().zip(sizes).zip(refusals) {
+                match refusal {
+                    None => drop(queue.records.drain(..count)),
+                    Some(ProtocolError::MessageTooLarge | ProtocolError::RecordListTooLarge)
+                        if count > 1 =>
+                    {
+                        self.batch_bytes.fetch_min(bytes / 2, Ordering::Relaxed);
+                    }
+                    Some(error) => result = Err(explain(error, &self.options.topic, bytes)),
+                }
+            }
+            result?;
+            queues.retain(|queue| !queue.records.is_empty());
+        }
+        Ok(())
+    }
 }
 
 #[async_trait::async_trait]
 impl KafkaTopic for Producer {
     fn partitions(&self) -> usize {
-        self.partitions.len()
+        self.partitions
     }
 
-    async fn append(&self, partition: usize, records: Vec<KafkaRecord>) -> Result<(), KafkaError> {
-        // Retention counts from this time, so a back-dated write must not bring its own.
-        let timestamp = DateTime::from_timestamp_millis(self.clock.wall_micros() / 1_000);
-        let records = records.into_iter().map(|record| Record {
-            key: Some(record.key),
-            value: record.value,
-            headers: [].into(),
-            timestamp: timestamp.unwrap_or_default(),
-        });
-        let client = self
-            .partitions
-            .get(partition)
-            .expect("the caller knows the count");
-        let produce = client.produce(records.collect(), Compression::Snappy);
-        match tokio::time::timeout(self.timeout, produce).await {
-            Ok(result) => result.map(drop).map_err(|error| explain(&error)),
-            // The library sends a batch again for as long as the broker throttles it.
-            Err(_) => Err(transient(format!(
-                "no acknowledgement within {:?}; check the brokers, and that no quota limits this client",
-                self.timeout
-            ))),
+    async fn append(&self, partitions: Vec<Vec<KafkaRecord>>) -> Result<(), KafkaError> {
+        let queue = |(partition, records): (_, Vec<_>)| Queue {
+            partition,
+            records: records.into(),
+        };
+        let mut queues: Vec<_> = (0..).zip(partitions).map(queue).collect();
+        let mut leaders = self.leaders.lock().await;
+        let mut left_before = None;
+        // Leaders move, and brokers close idle connections. The caller would send everything
+        // again, so it gets only the failures that a retry has not got past.
+        while let Err(error) = self.deliver(&mut leaders, &mut queues).await {
+            let left: usize = queues.iter().map(|queue| queue.records.len()).sum();
+            if error.is_permanent || left_before.replace(left) == Some(left) {
+                return Err(error);
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+            let known: Vec<_> = leaders.drain(..).map(|leader| leader.address).collect();
+            (_, *leaders) = look_up(&self.options, &known).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Queue {
+    /// At least one record, and the size of the batch.
+    fn first_batch(&self, limit: usize) -> (Batch, usize) {
+        let (mut records, mut bytes) = (Vec::new(), 0);
+        for record in &self.records {
+            let size = record.key.len() + record.value.as_ref().map_or(0, Vec::len);
+            if !records.is_empty() && bytes + size > limit {
+                break;
+            }
+            bytes += size;
+            records.push(record.clone());
+        }
+        let partition = self.partition;
+        (Batch { partition, records }, bytes)
+    }
+}
+
+/// The number of partitions and their leaders. All brokers are asked at once, since any may hang.
+async fn look_up(
+    options: &KafkaOptions,
+    known: &[String],
+) -> Result<(usize, Vec<Leader>), KafkaError> {
+    let brokers: BTreeSet<_> = options.brokers.iter().chain(known).collect();
+    let mut answers = FuturesUnordered::new();
+    for address in brokers {
+        answers.push(ask(options, address));
+    }
+    let (mut messages, mut is_permanent) = (BTreeSet::new(), true);
+    while let Some(answer) = answers.next().await {
+        match answer {
+            Ok(answer) => return Ok(answer),
+            Err(error) => {
+                is_permanent &= error.is_permanent;
+                messages.insert(error.message);
+            }
         }
     }
+    Err(KafkaError {
+        message: Vec::from_iter(messages).join("; "),
+        is_permanent,
+    })
 }
 
-async fn within<T>(
-    limit: Duration,
-    request: impl Future<Output = Result<T, Error>>,
-) -> Result<T, KafkaError> {
-    match tokio::time::timeout(limit, request).await {
-        Ok(result) => result.map_err(|error| explain(&error)),
-        Err(_) => Err(transient(format!("no response within {limit:?}"))),
+async fn ask(options: &KafkaOptions, address: &str) -> Result<(usize, Vec<Leader>), KafkaError> {
+    let connection = Connection::open(options, address).await?;
+    let metadata = connection.metadata(options).await?;
+    let partitions = metadata
+        .topics
+        .into_iter()
+        .flat_map(|topic| topic.partitions);
+    let partitions: Vec<_> = partitions.collect();
+    // A broker that is starting may not know the topic yet.
+    if partitions.is_empty() {
+        return Err(KafkaError::transient(format!(
+            "there is no topic {}; create it, and let this user describe and write it",
+            options.topic
+        )));
     }
-}
-
-fn explain(error: &Error) -> KafkaError {
-    let Error::ServerError { protocol_error, .. } = error else {
-        let text = error.to_string();
-        return transient(text.rsplit(WRAPPING).next().unwrap_or_default().to_owned());
-    };
-    let remedy = match protocol_error {
-        ProtocolError::MessageTooLarge | ProtocolError::RecordListTooLarge => {
-            "raise the topic's max.message.bytes"
+    let leaders = metadata.brokers.into_iter().map(|broker| {
+        let own = partitions
+            .iter()
+            .filter(|one| one.leader_id == broker.node_id);
+        Leader {
+            address: format!("{}:{}", broker.host.0, broker.port.0),
+            partitions: own.map(|one| one.partition_index.0).collect(),
+            connection: None,
         }
-        ProtocolError::TopicAuthorizationFailed => "let this user write the topic",
-        ProtocolError::InvalidTimestamp => "correct the clock of this machine",
-        _ => return transient(format!("the broker responds {protocol_error}")),
+    });
+    Ok((partitions.len(), leaders.collect()))
+}
+
+/// Why a batch of `bytes` was refused. One that is too large has a single record.
+fn explain(error: ProtocolError, topic: &str, bytes: usize) -> KafkaError {
+    let remedy = match error {
+        ProtocolError::MessageTooLarge => {
+            format!("raise max.message.bytes of {topic}, so that a record of {bytes} bytes fits")
+        }
+        ProtocolError::RecordListTooLarge => {
+            format!("raise segment.bytes of {topic}, so that a record of {bytes} bytes fits")
+        }
+        ProtocolError::TopicAuthorizationFailed => format!("let this user write {topic}"),
+        ProtocolError::InvalidTimestamp => "correct the clock of this machine".to_owned(),
+        _ => return KafkaError::transient(format!("the broker responds {error}")),
     };
-    permanent(format!("the broker responds {protocol_error}; {remedy}"))
-}
-
-const fn transient(message: String) -> KafkaError {
-    KafkaError {
-        message,
-        is_permanent: false,
-    }
-}
-
-const fn permanent(message: String) -> KafkaError {
-    KafkaError {
-        message,
-        is_permanent: true,
-    }
+    KafkaError::permanent(format!("the broker responds {error}; {remedy}"))
 }

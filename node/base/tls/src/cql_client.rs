@@ -104,12 +104,6 @@ impl CqlClientTls {
         })
     }
 
-    /// The configuration, for a library that opens its own connections.
-    #[must_use]
-    pub fn into_config(self) -> Arc<ClientConfig> {
-        self.config
-    }
-
     /// Performs the handshake. The server name is the host's for the contact point, and otherwise the address.
     ///
     /// # Errors

@@ -1,12 +1,7 @@
-//! Divides records among the partitions of a topic, and sends those of each in order.
+//! Divides records among the partitions of a topic.
 
 use cql_client::{KafkaError, KafkaRecord, KafkaTopic};
-use futures_util::{StreamExt, stream};
 
-/// Half of what a broker takes by default. A larger record is a batch of its own.
-const BATCH_BYTES: usize = 512 << 10;
-/// Partitions with a batch in flight.
-const REQUESTS: usize = 64;
 /// The key of a truncation, which the consumer of each partition must see.
 const WHOLE_TABLE: &str = "{}";
 
@@ -30,29 +25,7 @@ pub(super) async fn send(topic: &dyn KafkaTopic, records: Vec<Routed>) -> Result
                 .push(record);
         }
     }
-    let sends = stream::iter(partitions.into_iter().enumerate())
-        .map(|(index, records)| append(topic, index, records));
-    // A request that is abandoned could arrive after its retry, so a failure waits for the others.
-    let results: Vec<_> = sends.buffer_unordered(REQUESTS).collect().await;
-    results.into_iter().collect()
-}
-
-async fn append(
-    topic: &dyn KafkaTopic,
-    partition: usize,
-    records: Vec<KafkaRecord>,
-) -> Result<(), KafkaError> {
-    let size = |record: &KafkaRecord| record.key.len() + record.value.as_ref().map_or(0, Vec::len);
-    let mut records = records.into_iter().peekable();
-    while let Some(first) = records.next() {
-        let (mut bytes, mut batch) = (size(&first), vec![first]);
-        while let Some(record) = records.next_if(|record| bytes + size(record) <= BATCH_BYTES) {
-            bytes += size(&record);
-            batch.push(record);
-        }
-        topic.append(partition, batch).await?;
-    }
-    Ok(())
+    topic.append(partitions).await
 }
 
 /// MurmurHash2 with the seed of Kafka's default partitioner.
