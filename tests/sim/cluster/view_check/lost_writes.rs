@@ -6,12 +6,14 @@ use cql_mutation::{Deletion, Liveness, Mutation, RowBuilder};
 use cql_types::Consistency::{All, One};
 use cql_types::WriteTime;
 use node_coordinator::RequiredChecks;
+use node_env::injection::Action;
 use rstest::rstest;
 use tokio::time::sleep;
 
 use super::super::{Member, NODES};
 use super::{
-    VIEWS, assert_agree, await_automatic_checks, check, differences, insert, plant, start, write,
+    SECOND, VIEWS, assert_agree, await_automatic_checks, check, differences, insert, plant, start,
+    until, write,
 };
 use crate::machine::run;
 
@@ -111,6 +113,38 @@ fn an_automatic_check_leaves_the_base_table_alone_and_reports_the_row() {
         assert_eq!(problems(), Vec::<String>::new());
         // A conversion would wait for it.
         sleep(Duration::from_secs(2)).await;
+        assert!(store.load().await.unwrap().0.is_empty());
+    });
+}
+
+#[test]
+fn an_aborted_automatic_check_stays_stored_until_its_rows_are_repaired() {
+    run(1, async {
+        let members = start(NODES, 1, |_, _| {}).await;
+        let (first, shared) = (&members[0], &members[0].node.shared);
+        // So many that the share of each node has some.
+        for p in 0..40 {
+            let (old, lost) = (insert(first, p, 1), write(first, (p, 1), 10, &[("v", 99)]));
+            plant(&members, &old, None, (3, 3)).await;
+            plant(&members, &lost, Some(&old), (0, 3)).await;
+        }
+        // The node checks its own share, and waits for the others.
+        first.inject("rpc_send_view_check", Action::Delay(3_600 * SECOND));
+        let (checks, state) = (&shared.view_checks, shared.published.load());
+        let view = state.schema.table("k", "by_v").unwrap().id;
+        checks.require(Some(view), "a test says so").await;
+        until("rows are missing", || checks.counters.missing.get() > 0).await;
+        assert_eq!(checks.abort(checks.list()[0].id), Ok(()));
+        first.end_injections();
+
+        let store = RequiredChecks::new(first.node.shards[0].service.executor.coordinator());
+        sleep(5 * SECOND).await;
+        assert!(!store.load().await.unwrap().0.is_empty());
+        let found = checks.problems(&state.schema);
+        assert!(found.concat().starts_with("k.by_v differs"), "{found:?}");
+
+        assert_eq!(check(first, "by_v", true).await.unrepaired(), 0);
+        sleep(2 * SECOND).await;
         assert!(store.load().await.unwrap().0.is_empty());
     });
 }

@@ -210,13 +210,20 @@ impl AutomaticChecks<'_> {
         }
     }
 
-    /// Removes the stored checks of views in which an operator's check has since found no rows that differ.
+    /// Removes the stored checks of views that were dropped, or in which a complete check has since found no rows that differ.
     async fn forget_repaired(&self) -> Result<(), ViewCheckError> {
         let views = self.differing.borrow().clone();
         for view in views {
             let rows = self.node.view_checks.unrepaired.lock().get(&view).copied();
             let is_pending = self.pending.borrow().contains_key(&view);
-            if rows.is_none_or(|rows| rows == 0) && !is_pending {
+            let is_dropped = self
+                .node
+                .published
+                .load()
+                .schema
+                .table_by_id(view)
+                .is_none();
+            if (is_dropped || rows.is_none_or(|rows| rows == 0)) && !is_pending {
                 self.store.remove(view).await?;
                 self.differing.borrow_mut().remove(&view);
             }
@@ -298,7 +305,15 @@ impl AutomaticChecks<'_> {
         }
         self.pending.borrow_mut().remove(&view);
         if self.must_repeat(&began.task) {
+            // An aborted check has not recorded its rows.
+            let report = *began.task.job.report.lock();
+            let mut unrepaired = self.node.view_checks.unrepaired.lock();
+            let rows = unrepaired.entry(view).or_default();
+            *rows = (report.differences() - report.repaired).max(*rows);
             self.differing.borrow_mut().insert(view);
+        }
+        // That includes the rows of an earlier check, which an aborted one may not have reached.
+        if self.differing.borrow().contains(&view) {
             return Ok(());
         }
         self.store.remove(view).await

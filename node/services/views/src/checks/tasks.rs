@@ -119,7 +119,7 @@ pub struct ViewChecks {
     /// What they have done.
     pub counters: ViewCheckCounters,
     pub(super) needs: Needs,
-    /// The rows that the last complete check of each view has left different.
+    /// The rows that the last complete check of each view has left different, or those of a later automatic one that was aborted.
     pub(super) unrepaired: Mutex<BTreeMap<TableId, u64>>,
     pub(super) rounds: Rounds,
     pub(super) tasks: TaskManager<CheckJob>,
@@ -169,7 +169,7 @@ impl ViewChecks {
         pending.iter().filter(|one| !one.is_requested()).count()
     }
 
-    /// A problem for each view that still differed after its last complete check on this node.
+    /// A problem for each view that still differed after its last complete check on this node, or in a later automatic one.
     pub fn problems(&self, schema: &Schema) -> Vec<String> {
         let mut unrepaired = self.unrepaired.lock();
         unrepaired.retain(|view, rows| *rows > 0 && schema.table_by_id(*view).is_some());
