@@ -144,6 +144,21 @@ def test_a_table_forgets_former_names_that_take_too_much_space(cql, keyspace):
     assert sum(map(len, row.column_types)) <= 256 << 10
 
 
+def test_a_driver_keeps_a_view_whose_earlier_events_are_pending_when_its_table_is_renamed(cql, connect, address, keyspace, monkeypatch):
+    cql(TABLE % ("t", "int"))
+    # The driver waits for a random part of its window before it handles events.
+    monkeypatch.setattr("cassandra.cluster.random", lambda: 1)
+    with connect(address) as watcher:
+        watcher.cluster.schema_metadata_enabled = True
+        watcher.cluster.refresh_schema_metadata()
+        view = "CREATE MATERIALIZED VIEW $by_v AS SELECT * FROM $t WHERE v IS NOT NULL AND p IS NOT NULL PRIMARY KEY (v, p)"
+        cql(view, "ALTER TABLE $t RENAME v TO x", "ALTER TABLE $t RENAME TO u")
+        known, deadline = watcher.cluster.metadata.keyspaces[keyspace], time.monotonic() + TIMEOUT
+        while {name: list(table.views) for name, table in known.tables.copy().items()} != {"u": ["by_v"]} or "by_v" not in known.views:
+            assert time.monotonic() < deadline
+            time.sleep(0.01)
+
+
 def test_a_failed_build_follows_its_table(cql, keyspace):
     cql(f"CREATE TABLE $t (p int PRIMARY KEY, v int) WITH {OPTIONS}", *(f"INSERT INTO $t (p, v) VALUES ({p}, 7)" for p in range(2)))
     with pytest.raises(InvalidRequest, match="Cannot build the unique index"):

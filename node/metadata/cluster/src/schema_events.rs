@@ -1,7 +1,6 @@
 //! The events that tell clients how the schema changed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::iter::once;
 use std::sync::Arc;
 
 use cql_schema::{
@@ -85,35 +84,34 @@ pub fn schema_events(
         events.extend(types.map(|(kind, name)| event(kind, ChangeTarget::Type, new, Some(name))));
         let functions = function_events(old, Some(new)).into_iter();
         events.extend(functions.filter(|event| event.change != ChangeKind::Dropped));
-        let [mut had, has] = [before, after].map(|schema| tables_in(schema, new));
-        had.retain(|_, table| has_kept_name(&has, table));
-        // Drivers ignore a view whose base table they do not know yet.
-        let is_view = |name: &str| has.get(name).is_some_and(|table| table.view.is_some());
-        let (views, tables): (Vec<_>, Vec<_>) =
-            changed(Some(&had), &has).partition(|(_, name)| is_view(name));
-        let has_view = |name: &str| {
-            let mut views = has
-                .get(name)
-                .into_iter()
-                .flat_map(|base| after.views_of(base));
-            views.any(|view| !view.is_index())
+        let [had, has] = [before, after].map(|schema| tables_in(schema, new));
+        events.extend(table_events(new, (before, had), (after, &has)));
+    }
+    events
+}
+
+/// The events for the tables and views of a keyspace that are new or different.
+fn table_events(
+    keyspace: &Keyspace,
+    (before, mut had): (&Schema, Objects<Table>),
+    (after, has): (&Schema, &Objects<Table>),
+) -> Vec<SchemaChange> {
+    use ChangeKind::{Created, Dropped, Updated};
+    had.retain(|_, table| has_kept_name(has, table));
+    let changes = changed(Some(&had), has).filter_map(|(kind, name)| Some((kind, has.get(name)?)));
+    // Drivers ignore a view whose base table they do not know yet.
+    let (views, tables): (Vec<_>, Vec<_>) = changes.partition(|(_, table)| table.view.is_some());
+    let mut events = Vec::new();
+    for (kind, table) in tables.into_iter().chain(views) {
+        let kinds: &[ChangeKind] = match kind {
+            Created if after.views_of(table).any(|view| !view.is_index()) => &[Created, Updated],
+            // The Python driver must load the view after it has loaded the base table by its new name. It reloads an object at
+            // any event, but skips an event that equals a pending one, so it gets one of each kind.
+            Updated if has_renamed_base(table, before, after) => &[Dropped, Created, Updated],
+            Created | Updated | Dropped => &[kind],
         };
-        let tables = tables.into_iter().flat_map(|(kind, name)| {
-            let is_repeated = kind == ChangeKind::Created && has_view(name);
-            once((kind, name)).chain(is_repeated.then_some((ChangeKind::Updated, name)))
-        });
-        // The Python driver skips an event that equals one which it has yet to handle, and would handle that one before it
-        // knows the new name of the base table.
-        let views = views.into_iter().flat_map(|(kind, name)| {
-            let is_repeated = kind == ChangeKind::Updated
-                && has
-                    .get(name)
-                    .is_some_and(|view| has_renamed_base(view, before, after));
-            let created = is_repeated.then_some((ChangeKind::Created, name));
-            created.into_iter().chain(once((kind, name)))
-        });
-        let tables = tables.chain(views);
-        events.extend(tables.map(|(kind, name)| event(kind, ChangeTarget::Table, new, Some(name))));
+        let of_kind = |kind: &_| event(*kind, ChangeTarget::Table, keyspace, Some(&table.name));
+        events.extend(kinds.iter().map(of_kind));
     }
     events
 }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use cql_schema::{AlterTable, AlterTableAction, Change};
+use cql_mutation::{Filter, RowSelection, Slices};
+use cql_schema::{AlterTable, AlterTableAction, Change, CreateView, Schema};
 use node_cluster::{ClusterFeature, schema_events};
 
 use super::scripts::create_table;
@@ -14,6 +15,7 @@ const OLD: &[&str] = &["one"];
 const NEW: &[&str] = &[
     "one",
     ClusterFeature::FINALIZED.name(),
+    ClusterFeature::IndexesAndViews.name(),
     ClusterFeature::Renames.name(),
 ];
 
@@ -41,6 +43,18 @@ fn rename_table(from: &str, to: &str) -> Change {
 fn rename_column(table: &str, from: &str, to: &str) -> Change {
     let (columns, if_exists) = (vec![(from.into(), to.into())], false);
     alter(table, AlterTableAction::Rename { columns, if_exists })
+}
+
+/// The events for the tables of `k`.
+fn events(before: &Schema, after: &Schema) -> Vec<String> {
+    let tables = after.keyspace("k").unwrap().tables.values();
+    let events = schema_events(
+        before,
+        after,
+        &BTreeSet::from_iter(tables.map(|table| table.id)),
+    );
+    let events = events.iter();
+    Vec::from_iter(events.map(|one| format!("{:?} {}", one.change, one.name.as_ref().unwrap())))
 }
 
 #[test]
@@ -83,14 +97,49 @@ fn a_snapshot_and_a_restart_bring_swapped_tables_and_their_events() {
         ["b", "a"].map(|name| after.table("k", name).unwrap().id),
         ids
     );
-    let events = schema_events(&before, after, &BTreeSet::from(ids));
-    let events = events
-        .iter()
-        .map(|one| format!("{:?} {}", one.change, one.name.as_ref().unwrap()));
     assert_eq!(
-        Vec::from_iter(events),
+        events(&before, after),
         ["Dropped a", "Dropped b", "Created a", "Created b"]
     );
+}
+
+#[test]
+fn a_view_is_reported_after_its_renamed_table_with_an_event_that_is_not_pending() {
+    let mut world = with_tables(&[NEW]);
+    let base = state(&world, 1).schema.table("k", "a").unwrap();
+    let restricted = ["v", "p"].map(|name| (name.into(), base.column(name).unwrap().id()));
+    let selection = RowSelection {
+        slices: Slices::all(),
+        filter: Filter::default(),
+    };
+    let create = Change::CreateView(CreateView {
+        keyspace: "k".into(),
+        name: "by_v".into(),
+        base: base.id,
+        base_name: "a".into(),
+        columns: None,
+        partition_key: vec!["v".into()],
+        clustering: vec!["p".into()],
+        clustering_order: Vec::new(),
+        restricted: restricted.into(),
+        where_clause: "v IS NOT NULL AND p IS NOT NULL".into(),
+        selection: selection.encode(),
+        properties: Vec::new(),
+        if_not_exists: false,
+    });
+    for (statement, expected) in [
+        (create, "Updated a, Created by_v"),
+        (rename_column("a", "v", "w"), "Updated a, Updated by_v"),
+        (
+            rename_table("a", "c"),
+            "Dropped a, Created c, Updated c, Dropped by_v, Created by_v, Updated by_v",
+        ),
+    ] {
+        let before = state(&world, 1).schema.clone();
+        assert_eq!(change(&mut world, 1, statement), Fate::Done);
+        let after = &state(&world, 1).schema;
+        assert_eq!(events(&before, after).join(", "), expected);
+    }
 }
 
 #[test]
