@@ -13,6 +13,24 @@ node_env::declare_bugs! {
     TruncateRenamedTable,
     /// A table is renamed while it is being restored.
     RenameDuringRestore,
+    /// A materialized view does not follow a rename, so it goes by what has the former names.
+    LeaveViewAtFormerName,
+    /// An index does not follow the rename of its column.
+    LeaveIndexAtFormerName,
+    /// A CREATE MATERIALIZED VIEW that was planned before a rename of its base table is carried out.
+    CreateViewOfRenamedTable,
+    /// The rename of a table needs only the permission ALTER.
+    RenameWithAlterOnly,
+    /// A table is renamed before all nodes know renames.
+    RenameBeforeUpgrade,
+    /// A table is converted before all nodes know conversions.
+    ConvertBeforeUpgrade,
+    /// The types that names had before a rename are not recorded.
+    ForgetFormerTypes,
+    /// Clients get no `DROPPED` events, so drivers keep the former name of a table.
+    SkipDroppedEvents,
+    /// A schema batch may drop a table and give its ID to a new one.
+    ReuseIdInBatch,
     /// A schema batch ignores its `IF VERSION`.
     IgnoreBatchVersion,
     /// A schema batch commits the statements before one that fails.

@@ -39,6 +39,7 @@ use self::capture::{PendingCapture, check_quorums};
 pub use self::migration::preview_import;
 use self::prepare::{CommandBuilder, Preparation, Prepared};
 pub use self::propose::preview_schema_change;
+pub use self::renames::authorize_schema_change;
 pub use self::topology::sets_replication;
 use self::truncate::{PendingTruncate, check_replicas_up};
 use crate::context::Context;

@@ -78,7 +78,9 @@ mod versions;
 #[cfg(test)]
 mod tests;
 
-pub use changes::{BatchPreview, preview_import, preview_schema_change, sets_replication};
+pub use changes::{
+    BatchPreview, authorize_schema_change, preview_import, preview_schema_change, sets_replication,
+};
 pub use command::CommandError;
 pub use discovery::{Discovery, DiscoveryOutcome, InitState, SeedStatus};
 pub use effect_runner::SchemaListener;

@@ -8,6 +8,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cql_schema::ChangeKind;
 use cql_types::{Space, Uuid, WriteTime};
 use node_cluster::{ClusterState, schema_events};
 use node_env::{InjectedBugs, injected_bug};
@@ -344,7 +345,10 @@ impl StateMachine {
             "cluster state version regression {old} -> {new}"
         );
         self.upgrade = UpgradeState::of(&state.system_cache);
-        let events = schema_events(&self.state.schema, &state.schema, &tables);
+        let mut events = schema_events(&self.state.schema, &state.schema, &tables);
+        if injected_bug!(self.bugs, SkipDroppedEvents) {
+            events.retain(|event| event.change != ChangeKind::Dropped);
+        }
         (self.state, self.state_id) = (Arc::new(state), update.state_id);
         let state = Arc::clone(&self.state);
         out.push(Effect::Publish { state, tables });

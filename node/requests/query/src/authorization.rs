@@ -9,9 +9,10 @@ use cql_protocol::{ErrorBody, ErrorKind};
 use cql_schema::Table;
 use cql_syntax::Permission;
 use cql_types::Consistency;
-use node_auth::{Access, AccessError, Login, User, check_schema_change, is_public};
+use node_auth::{Access, AccessError, Login, User, is_public};
 use node_cluster::ClusterState;
 use node_coordinator::{CoordinatorOptions, RequestOptions};
+use node_group0::authorize_schema_change;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
 
@@ -307,7 +308,7 @@ impl Caller {
             StatementKind::Utility(utility) => match &utility.kind {
                 UtilityKind::Group0(Group0Statement::Schema(change)) => {
                     checks.note_check(Check::Change(change));
-                    self.check(|user| check_schema_change(user, change, &state.schema))
+                    self.check(|user| authorize_schema_change(user, change, state))
                 }
                 UtilityKind::Group0(Group0Statement::Truncate(table, _)) => {
                     self.check_noted(Permission::Modify, table, checks)

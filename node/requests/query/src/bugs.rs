@@ -11,4 +11,6 @@ node_env::declare_bugs! {
     PageWithoutTable,
     /// A request that has waited is authorized by the grants on the former name of its table.
     ReadmitByFormerName,
+    /// A statement keeps its ID when a rename gives a bind marker another type.
+    KeepIdOfRetypedStatement,
 }

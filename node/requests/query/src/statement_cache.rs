@@ -9,6 +9,7 @@ use cql_protocol::{ErrorBody, Prepare};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
 use node_cluster::ClusterState;
+use node_env::injected_bug;
 
 use crate::failure;
 use crate::statement::{Statement, check_keyspace};
@@ -204,7 +205,9 @@ impl StatementCache {
         };
         // Planned first, so that what is no statement takes no id.
         let mut statement = Statement::plan(state, keyspace, text)?;
-        if statement.binds_retyped(state) {
+        if statement.binds_retyped(state)
+            && !injected_bug!(state.local.bugs, KeepIdOfRetypedStatement)
+        {
             id = retyped_id(fingerprint, &statement.markers);
             old = self.get(&id);
         }

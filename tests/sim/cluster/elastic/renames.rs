@@ -1,13 +1,24 @@
 //! Each safety rule of renames and schema batches, in a scenario that ends well with it and badly without it.
 
-use cql_protocol::OutgoingParameters;
-use cql_types::Consistency::{All, One};
-use node_env::InjectedBugs;
-use node_env::injection::Action;
-use node_snapshot::Id;
-use tokio::time::sleep;
+use std::collections::BTreeSet;
 
+use cql_protocol::{
+    Event, EventType, OutgoingParameters, OutgoingValues, SchemaChangeKind, SchemaTarget,
+};
+use cql_schema::{Change, CreateView};
+use cql_types::Bound;
+use cql_types::Consistency::{All, One};
+use node_cluster::ClusterFeature;
+use node_env::injection::{Action, Parameters, Times};
+use node_env::{InjectedBug, InjectedBugs};
+use node_group0::Author;
+use node_snapshot::Id;
+use rstest::rstest;
+use tokio::time::{sleep, timeout};
+
+use super::super::view_check::await_builds;
 use super::availability::serve;
+use super::conversion::CONVERT;
 use super::injected_bugs::assert_needed;
 use super::restore_records::{mark_restoring, set_comment};
 use super::{Cluster, SECOND, TABLE, all_keys};
@@ -19,6 +30,11 @@ const SWAP: &str = "BEGIN SCHEMA BATCH ALTER TABLE k.t RENAME TO spare; ALTER TA
 /// Gives the name `t` to a new table.
 const REPLACE: &str = "BEGIN SCHEMA BATCH ALTER TABLE k.t RENAME TO former; \
                        CREATE TABLE k.t (p int PRIMARY KEY, v int); APPLY BATCH";
+
+const RENAME: &str = "ALTER TABLE k.t RENAME TO former";
+const SWAP_COLUMNS: &str = "ALTER TABLE k.t RENAME v TO spare AND w TO v AND spare TO w";
+const VIEW: &str = "CREATE MATERIALIZED VIEW k.by_v AS SELECT * FROM k.t \
+                    WHERE v IS NOT NULL AND p IS NOT NULL PRIMARY KEY (v, p)";
 
 /// One node, with rows in `k.t` and none in `k.u`.
 async fn with_two_tables(bugs: InjectedBugs) -> Cluster {
@@ -63,6 +79,153 @@ fn a_prepared_statement_means_the_table_that_has_its_name_now() {
             client.execute(&id, &parameters).await.unwrap();
         }
         member.keys("k.t").await == [-1] && member.keys("k.u").await == all_keys()
+    });
+}
+
+#[rstest]
+#[case(node_query::bugs::KeepIdOfRetypedStatement)]
+#[case(node_group0::bugs::ForgetFormerTypes)]
+fn a_name_that_gets_another_type_takes_no_value_of_the_old_one(#[case] bug: InjectedBug) {
+    assert_needed(bug, async |bugs| {
+        let table = "CREATE TABLE k.t (p int PRIMARY KEY, v int, w float)";
+        let cluster = Cluster::with_bugs(bugs, 1, 1, table).await;
+        let member = cluster.node(1);
+        let insert = "INSERT INTO k.t (p, v) VALUES (0, ?)";
+        let mut client = member.node.connect(0).await.unwrap();
+        let id = client.prepare(insert).await.unwrap().id;
+        member.run(One, SWAP_COLUMNS).await;
+        // A driver prepares it again, but keeps the types that it has for the ID.
+        client.prepare(insert).await.unwrap();
+        let int = 7_i32.to_be_bytes();
+        let values = [Bound::Value(&int[..])];
+        let mut parameters = OutgoingParameters::new(One);
+        parameters.values = OutgoingValues::Positional(&values);
+        let _maybe_refused = client.execute(&id, &parameters).await;
+        member.keys("k.t").await.is_empty()
+    });
+}
+
+#[rstest]
+#[case(node_group0::bugs::LeaveViewAtFormerName, VIEW, "by_v")]
+#[case(
+    node_group0::bugs::LeaveIndexAtFormerName,
+    "CREATE INDEX ON k.t (v)",
+    "t"
+)]
+fn views_and_indexes_follow_their_column(
+    #[case] bug: InjectedBug,
+    #[case] create: &str,
+    #[case] read: &str,
+) {
+    assert_needed(bug, async |bugs| {
+        let table = "CREATE TABLE k.t (p int PRIMARY KEY, v int, w int)";
+        let cluster = Cluster::with_bugs(bugs, 1, 1, table).await;
+        let member = cluster.node(1);
+        member.run(One, create).await;
+        sleep(SECOND).await;
+        await_builds(&cluster.members).await;
+        member
+            .run(One, "INSERT INTO k.t (p, v, w) VALUES (0, 1, 2)")
+            .await;
+        member.run(One, SWAP_COLUMNS).await;
+        let select = format!("SELECT p FROM k.{read} WHERE w = 1");
+        let rows = member.request(One, &select).await;
+        rows.is_ok_and(|keys| keys == [0])
+    });
+}
+
+#[test]
+fn a_view_is_not_created_on_a_table_that_has_lost_its_name() {
+    assert_needed(node_group0::bugs::CreateViewOfRenamedTable, async |bugs| {
+        let cluster = with_two_tables(bugs).await;
+        let member = cluster.node(1);
+        member.run(One, VIEW).await;
+        // So a second view like it is planned before the swap, and reaches group 0 after it.
+        let state = member.state();
+        let [base, like] = ["t", "by_v"].map(|name| state.schema.table("k", name).unwrap());
+        let like = like.view.as_ref().unwrap().materialized().unwrap();
+        let restricted = ["v", "p"].map(|name| (name.into(), base.column(name).unwrap().id()));
+        let planned = Change::CreateView(CreateView {
+            keyspace: "k".into(),
+            name: "second".into(),
+            base: base.id,
+            base_name: "t".into(),
+            columns: None,
+            partition_key: vec!["v".into()],
+            clustering: vec!["p".into()],
+            clustering_order: Vec::new(),
+            restricted: restricted.into(),
+            where_clause: like.where_clause.clone(),
+            selection: like.selection.clone(),
+            properties: Vec::new(),
+            if_not_exists: false,
+        });
+        member.run(One, SWAP).await;
+        let group0 = &member.node.shared.group0;
+        let creating = group0.change_schema(planned, Author::default(), "CREATE VIEW");
+        let _maybe_refused = creating.await;
+        let state = member.state();
+        let renamed = state.schema.table("k", "u").unwrap();
+        state.schema.views_of(renamed).count() == 1
+    });
+}
+
+#[test]
+fn drivers_learn_that_a_name_is_gone() {
+    assert_needed(node_group0::bugs::SkipDroppedEvents, async |bugs| {
+        let cluster = Cluster::with_bugs(bugs, 1, 1, TABLE).await;
+        let member = cluster.node(1);
+        let mut driver = member.node.connect(0).await.unwrap();
+        driver.register(&[EventType::SchemaChange]).await.unwrap();
+        member.run(One, RENAME).await;
+        let mut tables = BTreeSet::from(["t".to_owned()]);
+        while let Ok(event) = timeout(SECOND, driver.event()).await {
+            if let Event::Schema(event) = event.unwrap()
+                && let SchemaTarget::Table(name) = event.target
+            {
+                if event.change == SchemaChangeKind::Dropped {
+                    tables.remove(&name);
+                } else {
+                    tables.insert(name);
+                }
+            }
+        }
+        tables.iter().eq(["former"])
+    });
+}
+
+#[rstest]
+#[case(node_group0::bugs::RenameBeforeUpgrade, RENAME)]
+#[case(node_group0::bugs::ConvertBeforeUpgrade, CONVERT)]
+fn the_previous_release_can_read_the_schema_until_the_upgrade_is_finalized(
+    #[case] bug: InjectedBug,
+    #[case] statement: &str,
+) {
+    assert_needed(bug, async |bugs| {
+        let mut cluster = Cluster::empty(bugs);
+        let machine = cluster.machine(1);
+        let feature = ClusterFeature::FINALIZED.name().to_owned();
+        let value = Parameters::from([("value".to_owned(), feature)]);
+        let injections = &machine.injections;
+        injections.enable_early("suppress_features", Action::Custom, Times::Always, value);
+        cluster.start(1, machine).await;
+        let cluster = Cluster::found(cluster, 0, 1, TABLE).await;
+        let member = cluster.node(1);
+        let version = member.state().schema.version();
+        let _maybe_refused = timeout(SECOND, member.request(One, statement)).await;
+        member.state().schema.version() == version
+    });
+}
+
+#[test]
+fn who_may_not_drop_a_table_may_not_take_its_name_away() {
+    assert_needed(node_group0::bugs::RenameWithAlterOnly, async |bugs| {
+        let cluster = with_a_reader(bugs).await;
+        let member = cluster.node(1);
+        member.run(One, "GRANT ALTER ON k.t TO ann").await;
+        let mut ann = member.node.log_in(0, "ann").await.unwrap();
+        let _maybe_refused = ann.query(RENAME).await;
+        member.request(One, SELECT).await.is_ok()
     });
 }
 
@@ -176,5 +339,17 @@ fn a_batch_commits_whole_or_not_at_all() {
                      ALTER TABLE k.u RENAME TO former; APPLY BATCH";
         let _maybe_refused = member.request(One, batch).await;
         member.request(One, SELECT).await.is_ok()
+    });
+}
+
+#[test]
+fn a_batch_gives_no_new_table_the_id_of_one_that_it_drops() {
+    assert_needed(node_group0::bugs::ReuseIdInBatch, async |bugs| {
+        let cluster = with_two_tables(bugs).await;
+        let member = cluster.node(1);
+        let id = member.state().schema.table("k", "t").unwrap().id.0;
+        let batch =
+            format!("BEGIN SCHEMA BATCH DROP TABLE k.t; {TABLE} WITH ID = {id}; APPLY BATCH");
+        member.request(One, &batch).await.is_err() && member.keys("k.t").await == all_keys()
     });
 }

@@ -9,8 +9,7 @@ use cql_schema::{
 };
 use cql_types::{CqlType, Space, TableId, Uuid, WriteTime, timeuuid_from};
 use node_auth::{
-    AccessChange, AccessRows, GuardrailCheck, Login, User, check_schema_change,
-    permission_rows_for_schema_change,
+    AccessChange, AccessRows, GuardrailCheck, Login, User, permission_rows_for_schema_change,
 };
 use node_cluster::backups::{BackupChange, dropped_table_rows, restored_table_rows};
 use node_cluster::{
@@ -31,7 +30,10 @@ use super::capture::captured_table;
 use super::conversion::conversion_rows;
 use super::draft::{Draft, Proposal};
 use super::migration::{self, check_not_copying};
-use super::renames::{check_name, check_renames, rename_rows};
+use super::renames::{
+    authorize_schema_change, check_name, check_renames, inject_stale_dependents, inject_stale_view,
+    rename_rows,
+};
 use super::restores::Marking;
 use super::role_ids::with_role_ids;
 use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
@@ -331,10 +333,12 @@ fn statement_proposal(
         .clone()
         .map(|login| User::new(login, &state.access));
     user.iter()
-        .try_for_each(|user| check_schema_change(user, change, &state.schema))?;
+        .try_for_each(|user| authorize_schema_change(user, change, state))?;
     ids.marking.check_progress(change)?;
     let mut delta = checked_delta(change, author, ids)?;
-    if let Some((initial, number)) = batch {
+    if let Some((initial, number)) = batch
+        && !injected_bug!(state.local.bugs, ReuseIdInBatch)
+    {
         check_batch_step(initial, number, &delta)?;
     }
     let replication = defer_replication(change, &mut delta, state, state_id)?;
@@ -566,7 +570,7 @@ fn checked_delta(
 ) -> Result<Delta, Group0Error> {
     let state = ids.state;
     ids.supports_table_options = author.supports_table_options;
-    let mut delta = apply(change, &state.schema, ids)?;
+    let mut delta = apply(&inject_stale_view(change, state), &state.schema, ids)?;
     let mut warnings = std::mem::take(&mut delta.warnings);
     GuardrailCheck {
         guardrails: &author.guardrails,
@@ -656,7 +660,7 @@ fn access_change(
 }
 
 fn schema_change(
-    delta: Delta,
+    mut delta: Delta,
     user: Option<&User>,
     state: &ClusterState,
     state_id: Uuid,
@@ -674,9 +678,10 @@ fn schema_change(
     }
     check_replication_change(state, &delta.keyspaces)?;
     let at = write_time(state_id);
+    let is_stale = inject_stale_dependents(&mut delta, state);
     let mut draft = Draft {
         rows: rows_of_delta(&delta, at).and(rename_rows(&delta, state, at)?),
-        schema: Some(delta.schema.clone()),
+        schema: (!is_stale).then(|| delta.schema.clone()),
         budget: Budget::Schema,
         outcome,
         ..Draft::default()
@@ -897,7 +902,7 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
                     before.options.transactional_mode != after.options.transactional_mode
                 });
                 modes == Some(true) || diff.after().is_some_and(|table| table.is_converting())
-            }),
+            }) && !injected_bug!(state.local.bugs, ConvertBeforeUpgrade),
         ),
         (
             ClusterFeature::Counters,

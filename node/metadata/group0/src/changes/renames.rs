@@ -1,7 +1,11 @@
 //! What the cluster must allow before a table or a column is renamed, and the rows that follow a rename.
 
-use cql_schema::{Delta, Diff, SchemaError, Table};
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use cql_schema::{AlterTableAction, Change as Statement, Delta, Diff, SchemaError, Table};
 use cql_types::{TableId, WriteTime};
+use node_auth::{AccessError, User, check_schema_change};
 use node_cluster::{ClusterFeature, ClusterState, former_table_rows};
 use node_env::injected_bug;
 use system_tables::system::messina_indexes;
@@ -19,7 +23,9 @@ pub(super) fn check_renames(delta: &Delta, state: &ClusterState) -> Result<(), G
             && !before.is_cdc_log()
             && needs_feature(before, after)
         {
-            require(ClusterFeature::Renames, state)?;
+            if !injected_bug!(state.local.bugs, RenameBeforeUpgrade) {
+                require(ClusterFeature::Renames, state)?;
+            }
             if state.restore_of(before).is_some()
                 && !injected_bug!(state.local.bugs, RenameDuringRestore)
             {
@@ -51,7 +57,10 @@ pub(super) fn rename_rows(
     state: &ClusterState,
     at: WriteTime,
 ) -> Result<Change<Group0>, Group0Error> {
-    let mut rows = former_table_rows(delta, state, at)?;
+    let mut rows = Change::new();
+    if !injected_bug!(state.local.bugs, ForgetFormerTypes) {
+        rows = former_table_rows(delta, state, at)?;
+    }
     for diff in &delta.tables {
         if let Diff::Updated { before, after } = diff
             && before.name != after.name
@@ -82,4 +91,57 @@ pub(super) fn check_name(
         .help("check the name, and run the statement again")),
         Some(_) | None => Ok(()),
     }
+}
+
+/// Rejects a change of the schema that the user may not make in this state.
+///
+/// # Errors
+/// `UNAUTHORIZED`.
+pub fn authorize_schema_change(
+    user: &User,
+    change: &Statement,
+    state: &ClusterState,
+) -> Result<(), AccessError> {
+    let mut change = Cow::Borrowed(change);
+    if injected_bug!(state.local.bugs, RenameWithAlterOnly)
+        && let Statement::AlterTable(alter) = change.to_mut()
+    {
+        let properties = Vec::new();
+        alter.action = AlterTableAction::With { properties };
+    }
+    check_schema_change(user, &change, &state.schema)
+}
+
+/// The change itself, unless an injected bug hides that its base table has been renamed.
+pub(super) fn inject_stale_view<'c>(
+    change: &'c Statement,
+    state: &ClusterState,
+) -> Cow<'c, Statement> {
+    let mut change = Cow::Borrowed(change);
+    if injected_bug!(state.local.bugs, CreateViewOfRenamedTable)
+        && let Statement::CreateView(create) = change.to_mut()
+        && let Some(base) = state.schema.table_by_id(create.base)
+    {
+        create.base_name = base.name.to_string();
+    }
+    change
+}
+
+/// Lets an injected bug take back what a rename does to views or indexes, and returns whether it has.
+pub(super) fn inject_stale_dependents(delta: &mut Delta, state: &ClusterState) -> bool {
+    let mut is_stale = false;
+    for diff in &mut delta.tables {
+        if let Diff::Updated { before, after } = diff
+            && before.renames != after.renames
+        {
+            if injected_bug!(state.local.bugs, LeaveViewAtFormerName) && before.view.is_some() {
+                (*after, is_stale) = (Arc::clone(before), true);
+            } else if injected_bug!(state.local.bugs, LeaveIndexAtFormerName) {
+                let after = Arc::make_mut(after);
+                after.dependents.indexes = before.indexes().to_vec();
+                is_stale = true;
+            }
+        }
+    }
+    is_stale
 }

@@ -18,8 +18,11 @@ use cql_protocol::ErrorBody;
 use cql_schema::{Change, Schema, SchemaError, Table};
 use cql_syntax::{Span, Spanned, StatementKind, find_name};
 use futures_util::future::join_all;
-use node_auth::{User, check_schema_change};
-use node_group0::{Author, BatchPreview, BatchStatement, ChangeOutcome, Group0Error, SchemaBatch};
+use node_auth::User;
+use node_group0::{
+    Author, BatchPreview, BatchStatement, ChangeOutcome, Group0Error, SchemaBatch,
+    authorize_schema_change,
+};
 
 use super::ddl::conversion::batch_warnings;
 use super::ddl::new_build::{NewBuild, wait_for_all};
@@ -210,7 +213,7 @@ impl SchemaBatchRequest {
         let login = self.requester.login.as_ref();
         let allowed = login.map_or(Ok(()), |login| {
             let user = User::new(login.clone(), &preview.state().access);
-            check_schema_change(&user, &change, &schema)
+            authorize_schema_change(&user, &change, preview.state())
         });
         if let Some(trail) = &self.requester.trail {
             trail.record_batched(span.text(text), &change, allowed.is_err(), &schema);
