@@ -9,13 +9,16 @@ mod constraints;
 mod corrections;
 mod difference;
 mod follow;
+mod guesses;
 mod hazards;
 mod lists;
 mod masks;
+mod pieces;
 mod preconditions;
 mod reconcile;
 mod reread;
 mod rows;
+mod rules;
 mod schema;
 mod spool;
 mod state;
@@ -43,6 +46,7 @@ use constraints::{Afterwards, Constraints};
 use follow::context::{Context, Settings};
 use masks::MaskCheck;
 use reread::Rereader;
+use rules::Rules;
 use state::State;
 
 /// The rows are equal, but the target refused a part of the schema.
@@ -105,7 +109,7 @@ pub fn command() -> Command {
             Arg::new("suspend-constraints")
                 .long("suspend-constraints")
                 .action(ArgAction::SetTrue)
-                .help("Drop the target's constraints during the copy even on tables that have rows"),
+                .help("Suspend the target's constraints, CDC and vector indexes even on tables that have rows"),
             Arg::new("allow-masked")
                 .long("allow-masked")
                 .action(ArgAction::SetTrue)
@@ -121,7 +125,7 @@ pub fn command() -> Command {
             Arg::new("reconcile")
                 .long("reconcile")
                 .action(ArgAction::SetTrue)
-                .conflicts_with_all(["follow", "suspend-constraints"])
+                .conflicts_with_all(["follow"])
                 .help("Compare keys, values and TTLs, and make the target equal to the source where they differ"),
             flag("max-overwrites", "ROWS", "In how many rows --reconcile may delete or overwrite data that may be newer [default: 0]")
                 .value_parser(value_parser!(u64))
@@ -207,7 +211,7 @@ struct Copy<'a> {
     from: &'a Cluster,
     to: &'a Cluster,
     jobs: usize,
-    /// `None` unless rows are copied.
+    /// `None` unless rows are copied, or a reconciliation may suspend constraints.
     constraints: Option<&'a Constraints<'a>>,
     masks: MaskCheck<'a>,
     compares: bool,
@@ -223,6 +227,8 @@ struct Unequal {
     failed: u64,
     different: u64,
     undecided: u64,
+    /// The rows, of all tables, whose TTLs could not be compared.
+    guessed: u64,
 }
 
 /// Refuses options of the comparison that would do nothing, or harm.
@@ -297,7 +303,7 @@ async fn run(
     };
     let follows = matches.get_flag("follow");
     let path: &PathBuf = matches.get_one("state").expect("it has a default");
-    let state = (has("rows") || follows)
+    let state = (has("rows") || follows || reconciles && matches.get_flag("suspend-constraints"))
         .then(|| State::open(path, environment.monotonic()))
         .transpose()?;
     state
@@ -397,7 +403,14 @@ async fn finish(
         failed,
         different,
         undecided,
+        guessed,
     } = copy.tables(tables, &mut refused).await?;
+    if guessed > 0 {
+        say(&format!(
+            "CQL does not show all TTLs of {}, so the clusters may expire them at different times; see above.",
+            counted(guessed, "row")
+        ));
+    }
     let mut problems = Vec::new();
     if different > 0 {
         problems.push(format!("{} with differences", counted(different, "table")));
@@ -439,11 +452,12 @@ async fn finish(
 async fn reconcile_all(
     tables: Vec<(Rereader<'_>, Findings)>,
     max_overwrites: u64,
+    constraints: Option<&Constraints<'_>>,
     unequal: &mut Unequal,
 ) {
     let overwrites_left = Cell::new(max_overwrites);
     for (rereader, findings) in tables {
-        match reconcile::table(&rereader, findings, &overwrites_left).await {
+        match reconcile::table(&rereader, findings, &overwrites_left, constraints).await {
             Ok(is_equal) => unequal.different += u64::from(!is_equal),
             Err(error) => {
                 say(&format!(
@@ -457,6 +471,11 @@ async fn reconcile_all(
 }
 
 impl Copy<'_> {
+    /// `None` unless rows are copied.
+    fn copying(&self) -> Option<&Constraints<'_>> {
+        self.constraints.filter(|_| self.max_overwrites.is_none())
+    }
+
     /// Copies, compares and reconciles. Adds to the refused parts of the schema.
     async fn tables(
         &self,
@@ -479,7 +498,7 @@ impl Copy<'_> {
         if let Some(constraints) = self.constraints {
             *refused_parts += constraints.resume_all().await?;
         }
-        let state = self.constraints.map(|constraints| constraints.state);
+        let state = self.copying().map(|constraints| constraints.state);
         let (started, mut to_reconcile) = (self.from.environment.wall_micros(), Vec::new());
         for (from, to, refused) in &copied {
             let mut is_equal = *refused == 0;
@@ -491,7 +510,8 @@ impl Copy<'_> {
                     self.compares_times,
                 );
                 let reconciles = self.max_overwrites.is_some();
-                match compare::table(&rereader, self.jobs, reconciles).await {
+                let compared = compare::table(&rereader, self.jobs, reconciles).await;
+                match compared.inspect(|findings| unequal.guessed += findings.guesses.rows()) {
                     Ok(findings) if findings.is_equal() => {}
                     Ok(findings) if reconciles => to_reconcile.push((rereader, findings)),
                     Ok(findings) if findings.different.count == 0 => unequal.undecided += 1,
@@ -525,7 +545,7 @@ impl Copy<'_> {
                 ).into());
             }
             reconcile::check_direction(&to_reconcile, started, limit)?;
-            reconcile_all(to_reconcile, limit, &mut unequal).await;
+            reconcile_all(to_reconcile, limit, self.constraints, &mut unequal).await;
         }
         Ok(unequal)
     }
@@ -551,16 +571,23 @@ impl Copy<'_> {
         let from = Source::new(self.from, table.clone()).await?.read_only();
         let to = Source::new(self.to, table.clone()).await?;
         let mut refused = 0;
-        if let Some(constraints) = self.constraints {
+        if let Some(constraints) = self.copying() {
             schema::warn_of_expiry(&table, &declared);
             hazards::warn(&to).await?;
-            let suspended = constraints
-                .suspend(&table, &declared, Afterwards::Own)
-                .await;
-            let copied = match suspended.map_err(Fault::into_error) {
-                Ok(()) => rows::copy(&from, &to, constraints.state, self.jobs, None).await,
-                Err(error) => Err(error),
-            };
+            let copied = Box::pin(async {
+                let suspended = constraints.suspend(&table, &declared, Afterwards::Own);
+                suspended.await.map_err(Fault::into_error)?;
+                let rules = Rules::for_copy([&from, &to], constraints).await?;
+                rows::copy_with(
+                    [&from, &to],
+                    constraints.state,
+                    self.jobs,
+                    None,
+                    Some(&rules),
+                )
+                .await
+            })
+            .await;
             // The other tables may take days. What fails here is tried again after them.
             let resumed = constraints.resume(&table.quoted()).await;
             refused = copied?;

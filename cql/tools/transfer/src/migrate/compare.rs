@@ -4,6 +4,7 @@
 
 use std::cell::RefCell;
 use std::cmp::Ordering;
+use std::time::Duration;
 
 use cql_types::compare;
 use futures_util::future::try_join;
@@ -12,7 +13,8 @@ use tokio::sync::{SemaphorePermit, mpsc};
 
 use super::corrections::is_clock_time;
 use super::difference::{Aspect, Difference, describe, newest};
-use super::reread::{Rereader, Verdict, weight};
+use super::guesses::{Guess, Guesses};
+use super::reread::{Rereader, Sighting, Verdict, weight};
 use super::spool::Spool;
 use crate::error::{Error, counted, say};
 use crate::progress::{Progress, share};
@@ -21,6 +23,8 @@ use crate::source::Row;
 use crate::table::{Kind, Table};
 
 const SHOWN: usize = 10;
+/// Before a reconciliation, which looks at each row once more, only so many rows are read again several times.
+const WATCHED: u64 = 100;
 
 /// A number of rows, with the first few as examples.
 #[derive(Default)]
@@ -50,6 +54,10 @@ impl Sample {
 #[derive(Default)]
 pub(super) struct Findings {
     rows: u64,
+    /// Rows of which CQL does not show enough to compare their lifetimes.
+    pub(super) guesses: Guesses,
+    /// Rows that were queued to be read again.
+    queued: u64,
     /// Rows that differed in the scan, and were equal later.
     in_flight: u64,
     pub(super) different: Sample,
@@ -84,14 +92,30 @@ impl Findings {
         }
     }
 
-    fn keep(&mut self, row: &Row, found: &[Difference<'_>]) -> Result<(), Error> {
+    fn keep(
+        &mut self,
+        row: &Row,
+        found: &[Difference<'_>],
+        sighting: Option<Sighting>,
+    ) -> Result<(), Error> {
         self.overwrites += u64::from(found.iter().any(Difference::needs_overwrite));
-        (self.keys.iter_mut()).try_for_each(|keys| keys.push(&row.key, weight(row, found.len())))
+        (self.keys.iter_mut())
+            .try_for_each(|keys| keys.push(&row.key, weight(row, found.len()), sighting))
     }
 
     fn report(&self, name: &str) {
         if self.is_equal() {
-            say(&format!("{name}: {} equal", counted(self.rows, "row")));
+            let limit = match self.guesses.rows() {
+                0 => "",
+                _ => ", as far as CQL shows",
+            };
+            say(&format!(
+                "{name}: {} equal{limit}",
+                counted(self.rows, "row")
+            ));
+        }
+        for (guess, count) in self.guesses.counts() {
+            say(&format!("{name}: NOT COMPARED: {}", guess.describe(count)));
         }
         self.different
             .report(|rows| format!("{name}: DIFFERENT in {rows}"));
@@ -126,7 +150,7 @@ struct Comparison<'a> {
 }
 
 /// The keys to read again, each with its share of the memory.
-type Queue<'a> = mpsc::Sender<(Row, SemaphorePermit<'a>)>;
+type Queue<'a> = mpsc::Sender<(Row, Option<Sighting>, SemaphorePermit<'a>)>;
 
 /// Compares a table, and reports the result.
 pub(super) async fn table(
@@ -150,7 +174,9 @@ pub(super) async fn table(
     };
     let rereads = stream::poll_fn(move |context| queued.poll_recv(context))
         .map(Ok)
-        .try_for_each_concurrent(None, |(key, memory)| this.reread(key, memory));
+        .try_for_each_concurrent(None, |(key, sighting, memory)| {
+            this.reread(key, sighting, memory)
+        });
     try_join(scan, rereads).await?;
     drop(comparison.progress);
     let findings = comparison.findings.into_inner();
@@ -187,6 +213,11 @@ impl<'a> Comparison<'a> {
                 if order.is_le() {
                     findings.note_source(row);
                 }
+                if order.is_eq() {
+                    let mut sides = source.iter().chain(&target);
+                    let guess = sides.find_map(|row| Guess::of(table, row));
+                    findings.guesses.add(guess);
+                }
                 if findings.rows.is_multiple_of(1_024) {
                     self.progress
                         .advance(share((done, row.token)), findings.rows);
@@ -212,29 +243,38 @@ impl<'a> Comparison<'a> {
         queue: &Queue<'a>,
     ) -> Result<(), Error> {
         let weight = weight(row, found.len());
+        let reconciles = self.findings.borrow().keys.is_some();
+        let sighting = reconciles.then(|| self.rereader.sighting(found)).flatten();
         // Once the table is known to differ, waiting for more proof would only slow the scan.
         if !self.rereader.has_room(weight) && self.findings.borrow().different.count > 0 {
             let mut findings = self.findings.borrow_mut();
             findings.not_reread += 1;
             findings.different.count += 1;
-            return findings.keep(row, found);
+            return findings.keep(row, found, sighting);
         }
+        self.findings.borrow_mut().queued += 1;
+        let sighting = sighting.filter(|_| self.findings.borrow().queued > WATCHED);
         let memory = self.rereader.reserve(weight).await;
         let key = Row::of_key(&self.rereader.from.table, &row.key);
         queue
-            .send((key, memory))
+            .send((key, sighting, memory))
             .await
             .map_err(|error| error.to_string().into())
     }
 
-    async fn reread(&self, key: Row, _memory: SemaphorePermit<'_>) -> Result<(), Error> {
-        let verdict = self.rereader.verdict(&key).await?;
+    async fn reread(
+        &self,
+        key: Row,
+        sighting: Option<Sighting>,
+        _memory: SemaphorePermit<'_>,
+    ) -> Result<(), Error> {
+        let verdict = self.rereader.verdict(&key, sighting).await?;
         let (table, mut findings) = (&self.rereader.from.table, self.findings.borrow_mut());
         match verdict {
             Verdict::Equal => findings.in_flight += 1,
             Verdict::Undecided(why) => {
                 findings.undecided.add(table, &key, &why);
-                findings.keep(&key, &[])?;
+                findings.keep(&key, &[], None)?;
             }
             Verdict::Different(lasting) => {
                 let (found, now) = (lasting.differences(), self.rereader.now());
@@ -248,7 +288,10 @@ impl<'a> Comparison<'a> {
                 findings.newest_on_target = findings
                     .newest_on_target
                     .max(times.filter(|time| *time <= now).max());
-                findings.keep(&key, &found)?;
+                // These differences have lasted already.
+                let due = Duration::ZERO;
+                let sighting = self.rereader.sighting(&found);
+                findings.keep(&key, &found, sighting.map(|one| Sighting { due, ..one }))?;
             }
         }
         Ok(())

@@ -2,7 +2,7 @@
 //!
 //! Stored rows can be older than a constraint, and a row is written in one statement for each of its write times, of
 //! which not all have its `NOT NULL` columns. The state file has each constraint before it is dropped, so that a run that
-//! is killed loses none.
+//! is killed loses none. The same holds for the other rules that a copy suspends.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ pub(super) enum Afterwards {
 }
 
 /// For each column with constraints, the statement that sets them.
-fn statements(table: &str, columns: &[Declaration]) -> BTreeMap<String, String> {
+pub(super) fn statements(table: &str, columns: &[Declaration]) -> BTreeMap<String, String> {
     let all = columns.iter().filter_map(|column| {
         let name = quote_identifier(&column.name).to_string();
         let statement = format!(
@@ -42,7 +42,7 @@ fn statements(table: &str, columns: &[Declaration]) -> BTreeMap<String, String> 
 }
 
 /// The target's statements for those columns that the source has `ours` for.
-async fn of_target(
+pub(super) async fn of_target(
     to: &Cluster,
     table: &Table,
     ours: &BTreeMap<String, String>,
@@ -92,7 +92,7 @@ pub(crate) struct Constraints<'a> {
     hosts: BTreeSet<String>,
     pub(super) state: &'a State,
     /// Whether the operator allows it for tables that have rows.
-    has_consent: bool,
+    pub(super) has_consent: bool,
     /// A signal waits for it, because a `DROP CHECK` in flight could otherwise take effect last.
     dropping: Mutex<()>,
     has_suspended: Notify,
@@ -116,13 +116,17 @@ impl<'a> Constraints<'a> {
         })
     }
 
+    /// Whether an earlier run of this copy has begun with the table.
+    pub(super) async fn has_begun(&self, table: &Table) -> Result<bool, Error> {
+        let Some(saved) = self.state.get(&table.quoted()) else {
+            return Ok(false);
+        };
+        Ok(saved.ids[1] == schema::id(self.to, table).await?)
+    }
+
     /// Whether the table has rows although this copy has not begun with it.
     async fn is_in_use(&self, table: &Table) -> Result<bool, Error> {
-        let (id, saved) = (
-            schema::id(self.to, table).await?,
-            self.state.get(&table.quoted()),
-        );
-        if saved.is_some_and(|saved| saved.ids[1] == id) {
+        if self.has_begun(table).await? {
             return Ok(false);
         }
         let rows = Source::new(self.to, table.clone()).await?;
@@ -157,9 +161,7 @@ impl<'a> Constraints<'a> {
         };
         let _dropping = self.dropping.lock().await;
         if !pending.is_empty() {
-            self.has_suspended.notify_one();
-            // The handlers of signals are installed meanwhile.
-            tokio::task::yield_now().await;
+            self.catch_signals().await;
         }
         self.state.set_constraints(&name, pending, &self.hosts)?;
         if !theirs.is_empty() {
@@ -180,13 +182,43 @@ impl<'a> Constraints<'a> {
         Ok(())
     }
 
+    async fn catch_signals(&self) {
+        self.has_suspended.notify_one();
+        // Their handlers are installed meanwhile.
+        tokio::task::yield_now().await;
+    }
+
+    /// Runs the statement `suspend`, and has [`Self::resume`] run `resume`. If the target refuses, the rule stays in force.
+    pub(super) async fn suspend_rule(
+        &self,
+        table: &str,
+        rule: &str,
+        suspend: &str,
+        resume: &str,
+    ) -> Result<(), Error> {
+        let _dropping = self.dropping.lock().await;
+        self.catch_signals().await;
+        let earlier = self.state.constraints(table);
+        let mut pending = earlier.clone();
+        pending.insert(rule.to_owned(), resume.to_owned());
+        self.state.set_constraints(table, pending, &self.hosts)?;
+        say(&format!(
+            "{table}: suspending {rule} on the target until the rows are written. If the command is killed, repeat it, or run: {resume}"
+        ));
+        if let Err(why) = execute(self.to, suspend).await? {
+            say(&format!("{table}: the target keeps {rule}: {why}"));
+            self.state.set_constraints(table, earlier, &self.hosts)?;
+        }
+        Ok(())
+    }
+
     /// Adds the suspended constraints of a table, and returns how many the target refused. Those stay in the state file.
     pub(super) async fn resume(&self, table: &str) -> Result<u64, Error> {
         let mut refused = BTreeMap::new();
         for (column, statement) in self.state.constraints(table) {
             let added = execute(self.to, &statement).await.map_err(|error| {
                 let tables = self.state.tables_with_constraints().join(", ");
-                format!("the constraints of {tables} are still missing {error}; run the same command again")
+                format!("the constraints or options of {tables} are still suspended {error}; run the same command again")
             });
             if let Err(why) = added? {
                 say(&format!("{table}: REFUSED {statement} {why}"));
@@ -231,7 +263,9 @@ impl<'a> Constraints<'a> {
             signals = interruption => signals?,
             result = &mut copy => return result,
         };
-        say("Adding the suspended constraints again. Interrupt once more to exit without them.");
+        say(
+            "Adding the suspended constraints and options again. Interrupt once more to exit without them.",
+        );
         tokio::select! {
             biased;
             result = self.stop(copy) => result,

@@ -7,10 +7,9 @@ use cql_client::quote_identifier;
 use cql_types::CqlType;
 
 use super::difference::{Aspect, Difference, newest};
-use super::lists;
-use super::rows::BATCH_STATEMENTS;
+use super::guesses::{KEY_ONLY_TIME, marker};
 use super::statements::{Write, using};
-use super::writes::KEY_ONLY_TIME;
+use super::{lists, pieces};
 use crate::request::{bound_key, push_unset, push_value};
 use crate::source::{Cell, Row, assembled, bigint, key_condition};
 use crate::table::{Column, Table, is_list, joined};
@@ -25,7 +24,7 @@ pub(super) const fn is_clock_time(time: i64) -> bool {
 }
 
 /// Requests to send in order, or why there are none, with the remedy.
-type Requests = Result<Vec<Vec<Write<'static>>>, &'static str>;
+pub(super) type Requests = Result<Vec<Vec<Write<'static>>>, &'static str>;
 
 pub(super) struct Corrections<'a> {
     pub(super) table: &'a Table,
@@ -39,8 +38,28 @@ pub(super) struct Corrections<'a> {
 }
 
 impl Corrections<'_> {
+    /// Removes all of a row's differences. Each comes with whether it is hidden.
+    pub(super) fn all(&self, found: &[(Difference<'_>, bool)]) -> Requests {
+        let (mut ordered, mut unordered) = (Vec::new(), Vec::new());
+        for (difference, is_hidden) in found {
+            let requests = self.of(difference, *is_hidden)?;
+            if self.table.has_counters() || difference.column.is_some_and(is_list) {
+                ordered.extend(requests);
+                continue;
+            }
+            unordered.extend(requests.into_iter().flatten());
+            let has_times = difference.target.iter().all(|cell| cell.time.is_some());
+            // The row's tombstone covers its cells, whose differences follow.
+            if difference.aspect == Aspect::ExtraRow && has_times && !self.row.is_static {
+                break;
+            }
+        }
+        let batches = pieces::requests(&unordered).map(<[_]>::to_vec);
+        Ok(batches.chain(ordered).collect())
+    }
+
     /// `is_hidden` says that the source's write time was tried in vain, so the target has a newer tombstone.
-    pub(super) fn of(&self, difference: &Difference<'_>, is_hidden: bool) -> Requests {
+    fn of(&self, difference: &Difference<'_>, is_hidden: bool) -> Requests {
         let Difference { source, target, .. } = *difference;
         if self.table.has_counters() {
             return self.increment(difference);
@@ -61,17 +80,12 @@ impl Corrections<'_> {
             (None, ..) if difference.aspect == Aspect::ExtraRow => {
                 self.delete("", theirs.map_or(settled, Ok)?)
             }
-            (None, None, _) if is_hidden => self.insert(None, settled?),
-            (None, None, _) => self.insert(None, KEY_ONLY_TIME),
-            (None, ..) => {
-                let timed = source
-                    .iter()
-                    .filter_map(|cell| Some((cell.time?, cell.ttl)));
-                let Some((time, ttl)) = timed.min() else {
-                    return Ok(Vec::new());
-                };
-                self.insert(Some(ttl), if is_hidden { settled? } else { time })
-            }
+            (None, ..) => match marker(source).map(|cell| (cell.time, cell.ttl)) {
+                None if !is_hidden => self.insert(None, KEY_ONLY_TIME),
+                Some((Some(time), ttl)) if !is_hidden => self.insert(Some(ttl), time),
+                Some((Some(_), ttl)) => self.insert(Some(ttl), settled?),
+                _ => self.insert(None, settled?),
+            },
             (Some(column), None, _) if is_list(column) || !column.is_multi_cell => {
                 self.delete(&column.quoted(), theirs.map_or(settled, Ok)?)
             }
@@ -172,10 +186,12 @@ impl Corrections<'_> {
     }
 
     fn replace_list(&self, column: &Column, cells: &[Cell], time: i64) -> Vec<Vec<Write<'static>>> {
-        let runs = cells.chunk_by(|a, b| a.ttl == b.ttl);
+        let runs = cells
+            .chunk_by(|a, b| a.ttl == b.ttl)
+            .flat_map(pieces::statements);
         let mut writes = vec![self.delete(&column.quoted(), time - 1)];
         writes.extend(runs.filter_map(|run| Some(self.set(column, run.first()?, run, time))));
-        writes.chunks(BATCH_STATEMENTS).map(<[_]>::to_vec).collect()
+        pieces::requests(&writes).map(<[_]>::to_vec).collect()
     }
 
     /// Increments commute, so this one loses none that the application makes meanwhile.

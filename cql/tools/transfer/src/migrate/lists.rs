@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use cql_types::{CqlType, compare};
 
-use super::rows::BATCH_STATEMENTS;
+use super::pieces;
 use super::statements::{Write, using};
 use crate::request::bound_key;
 use crate::source::{Cell, Row, assembled, key_condition};
@@ -68,8 +68,7 @@ pub(super) fn requests(
             .concat(),
         )
     };
-    let batches =
-        |writes: Vec<_>| Vec::from_iter(writes.chunks(BATCH_STATEMENTS).map(<[_]>::to_vec));
+    let batches = |writes: Vec<_>| Vec::from_iter(pieces::requests(&writes).map(<[_]>::to_vec));
     let changed = || {
         wanted
             .iter()
@@ -102,6 +101,7 @@ pub(super) fn requests(
         });
     let additions = |set: String, cells: &[Cell]| {
         let runs = cells.chunk_by(|a, b| (a.time, a.ttl) == (b.time, b.ttl));
+        let runs = runs.flat_map(pieces::statements);
         Vec::from_iter(
             runs.filter_map(|run| Some(update(&set, run.first()?, &[assembled(column, run)]))),
         )

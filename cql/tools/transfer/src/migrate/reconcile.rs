@@ -9,12 +9,16 @@ use futures_util::{TryStreamExt, stream};
 use tokio::sync::SemaphorePermit;
 
 use super::compare::{Findings, Sample};
-use super::corrections::Corrections;
-use super::difference::{Difference, describe};
-use super::reread::{Lasting, Rereader, Verdict};
+use super::constraints::Constraints;
+use super::corrections::{Corrections, Requests};
+use super::difference::{Aspect, Difference, describe};
+use super::guesses::{Guess, Guesses};
+use super::pieces;
+use super::reread::{Lasting, Rereader, Sighting, Verdict};
 use super::rows::SETTLING;
-use super::statements::Statements;
-use super::writes::RECENT_MICROS;
+use super::rules::Rules;
+use super::statements::{Statements, Write};
+use super::writes::{RECENT_MICROS, Writes};
 use crate::error::{Error, counted, say};
 use crate::fault::Fault;
 use crate::request::Retry;
@@ -66,6 +70,9 @@ fn can_correct(rereader: &Rereader<'_>) -> bool {
 struct Reconciliation<'a> {
     rereader: &'a Rereader<'a>,
     statements: Statements<'a>,
+    writes: Writes<'a>,
+    rules: Rules<'a>,
+    guesses: RefCell<Guesses>,
     has_logical_times: bool,
     overwrites_left: &'a Cell<u64>,
     reconciled: Cell<u64>,
@@ -79,6 +86,7 @@ struct History {
     corrected: BTreeSet<u64>,
     may_overwrite: bool,
     is_changed: bool,
+    guess: Option<Guess>,
 }
 
 /// A list whose correction is partly hidden looks different afterwards, so only the source's side counts for it.
@@ -89,11 +97,13 @@ fn identity(mut difference: Difference<'_>) -> u64 {
     difference.fingerprint()
 }
 
-/// Reports what it changes, and returns whether each row was equal in the end.
+/// Reports what it changes, and returns whether each row was equal in the end. Rules that refuse a correction are
+/// suspended only with `constraints`.
 pub(super) async fn table(
     rereader: &Rereader<'_>,
     findings: Findings,
     overwrites_left: &Cell<u64>,
+    constraints: Option<&Constraints<'_>>,
 ) -> Result<bool, Error> {
     let name = rereader.from.table.quoted();
     if !can_correct(rereader) {
@@ -103,41 +113,54 @@ pub(super) async fn table(
     let this = Reconciliation {
         rereader,
         statements: Statements::new(rereader.to.cluster),
+        writes: Writes::new(rereader.to, 0).await?.merging(true),
+        rules: Rules::new([rereader.from, rereader.to], constraints).await?,
+        guesses: RefCell::default(),
         has_logical_times: findings.has_logical_times,
         overwrites_left,
         reconciled: Cell::new(0),
         failed: RefCell::default(),
     };
-    stream::iter(
-        findings
-            .keys
-            .expect("the comparison has kept them")
-            .entries()?,
-    )
-    .and_then(|(key, weight)| async move {
-        Ok((
-            Row::of_key(&rereader.from.table, &key),
-            rereader.reserve(weight).await,
-        ))
-    })
-    .try_for_each_concurrent(None, |(row, memory)| this.row(row, memory))
-    .await?;
+    let keys = findings.keys.expect("the comparison has kept them");
+    let corrected = stream::iter(keys.entries()?)
+        .and_then(|(key, weight, sighting)| async move {
+            let row = Row::of_key(&rereader.from.table, &key);
+            Ok((row, sighting, rereader.reserve(weight).await))
+        })
+        .try_for_each_concurrent(None, |(row, sighting, memory)| {
+            this.row(row, sighting, memory)
+        })
+        .await;
+    if let Some(constraints) = constraints
+        && constraints.resume(&name).await? > 0
+    {
+        return Err("the target refused to restore what was suspended; see above".into());
+    }
+    corrected?;
     say(&format!(
         "{name}: reconciled {}",
         counted(this.reconciled.get(), "row")
     ));
+    this.guesses.into_inner().report(rereader.to).await?;
     let failed = this.failed.into_inner();
     failed.report(|rows| format!("{name}: NOT RECONCILED in {rows}"));
     Ok(failed.count == 0)
 }
 
 impl Reconciliation<'_> {
-    async fn row(&self, row: Row, _memory: SemaphorePermit<'_>) -> Result<(), Error> {
-        let (mut history, mut attempts) = (History::default(), 0);
+    async fn row(
+        &self,
+        row: Row,
+        mut sighting: Option<Sighting>,
+        _memory: SemaphorePermit<'_>,
+    ) -> Result<(), Error> {
+        let (mut history, mut attempts, mut lifted) = (History::default(), 0, Vec::new());
         let why = loop {
             attempts += 1;
-            let lasting = match self.rereader.verdict(&row).await? {
+            let seen = sighting.take();
+            let lasting = match self.rereader.verdict(&row, seen).await? {
                 Verdict::Equal => {
+                    self.guesses.borrow_mut().add(history.guess);
                     self.reconciled
                         .set(self.reconciled.get() + u64::from(history.is_changed));
                     return Ok(());
@@ -150,17 +173,38 @@ impl Reconciliation<'_> {
                 }
                 Verdict::Different(lasting) => lasting,
             };
-            let what = describe(&lasting.differences());
+            let found = lasting.differences();
+            let what = describe(&found);
             if attempts > ATTEMPTS {
                 break format!("{what}: {PERSISTS}");
             }
-            match Box::pin(self.correct(&row, lasting, &mut history)).await {
+            let requests = match self.plan(&row, &lasting, &found, &mut history) {
+                Ok(requests) => requests,
+                Err(why) => break format!("{what}: {why}"),
+            };
+            // It is printed first, so that a run that is killed has named every row that it changed.
+            if !std::mem::replace(&mut history.is_changed, true) {
+                let table = &self.rereader.to.table;
+                let (name, key) = (table.quoted(), row.describe(table));
+                say(&format!("{name}: reconciling {key}: {what}"));
+            }
+            let sent = Box::pin(self.send(requests)).await;
+            if sent.is_ok() {
+                history.corrected.extend(found.into_iter().map(identity));
+            }
+            drop(lasting);
+            match sent {
                 Ok(()) => {}
                 // An increment or an append that arrived after the next reads would be applied twice.
                 Err(Fault::Transient(_)) if attempts < ATTEMPTS => {
                     tokio::time::sleep(SETTLING.saturating_sub(self.rereader.delay)).await;
                 }
-                Err(Fault::Permanent(error)) => break format!("{what}: {error}"),
+                Err(Fault::Permanent(Error(why))) => {
+                    if !Box::pin(self.rules.lift(&why, &mut lifted)).await? {
+                        break format!("{what}: {}", self.rules.explain(&why));
+                    }
+                    (attempts, sighting) = (attempts - 1, seen);
+                }
                 Err(fault) => return Err(fault.into_error()),
             }
         };
@@ -170,51 +214,57 @@ impl Reconciliation<'_> {
         Ok(())
     }
 
-    async fn correct(
+    fn plan(
         &self,
         row: &Row,
-        lasting: Lasting<'_>,
+        lasting: &Lasting<'_>,
+        found: &[Difference<'_>],
         history: &mut History,
-    ) -> Result<(), Fault> {
-        let (table, found) = (&self.rereader.to.table, lasting.differences());
-        let delay = i64::try_from(self.rereader.delay.as_micros())
-            .expect("--max-write-delay is at most an hour");
-        let corrections = Corrections {
-            table,
-            row,
-            since: lasting.since,
-            settled: lasting.since - delay,
-            has_logical_times: self.has_logical_times,
+    ) -> Requests {
+        let (table, corrected) = (&self.rereader.to.table, &history.corrected);
+        let is_hidden = |one| !corrected.is_empty() && corrected.contains(&identity(one));
+        let found = Vec::from_iter(found.iter().map(|one| (*one, is_hidden(*one))));
+        let is_missing = found
+            .iter()
+            .any(|(one, _)| one.aspect == Aspect::MissingRow);
+        let missing = lasting.source().filter(|_| is_missing);
+        let is_hidden = found.iter().any(|(_, is_hidden)| *is_hidden);
+        let requests = match missing {
+            // It is written as a copy would, which takes fewer statements than cell by cell.
+            Some(row) if !is_hidden && row.cells.iter().all(|cell| cell.time.is_some()) => {
+                let writes = self.writes.of(row, None).into_iter();
+                let writes =
+                    writes.map(|(one, values)| (one.get_statement().to_owned().into(), values));
+                let writes = Vec::from_iter(writes);
+                pieces::requests(&writes).map(<[_]>::to_vec).collect()
+            }
+            _ => {
+                let corrections = Corrections {
+                    table,
+                    row,
+                    since: lasting.since,
+                    settled: lasting.since - self.rereader.delay_micros(),
+                    has_logical_times: self.has_logical_times,
+                };
+                corrections.all(&found)?
+            }
         };
-        let (mut requests, mut overwrites) = (Vec::new(), false);
-        for difference in &found {
-            let is_hidden = history.corrected.contains(&identity(*difference));
-            overwrites |= is_hidden || difference.needs_overwrite();
-            requests.extend(
-                corrections
-                    .of(difference, is_hidden)
-                    .map_err(Fault::permanent)?,
-            );
-        }
+        let overwrites = is_hidden || found.iter().any(|(one, _)| one.needs_overwrite());
         if overwrites && !history.may_overwrite {
             let left = self.overwrites_left.get().checked_sub(1);
-            self.overwrites_left
-                .set(left.ok_or_else(|| Fault::permanent(OVER_LIMIT))?);
+            self.overwrites_left.set(left.ok_or(OVER_LIMIT)?);
             history.may_overwrite = true;
         }
-        // It is printed first, so that a run that is killed has named every row that it changed.
-        if !std::mem::replace(&mut history.is_changed, true) {
-            say(&format!(
-                "{}: reconciling {}: {}",
-                table.quoted(),
-                row.describe(table),
-                describe(&found)
-            ));
-        }
+        history.guess = missing
+            .and_then(|row| Guess::of(table, row))
+            .or(history.guess);
+        Ok(requests)
+    }
+
+    async fn send(&self, requests: Vec<Vec<Write<'_>>>) -> Result<(), Fault> {
         for request in requests {
             self.statements.send(&request, Retry(1)).await?;
         }
-        history.corrected.extend(found.into_iter().map(identity));
         Ok(())
     }
 }

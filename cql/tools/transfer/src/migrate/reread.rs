@@ -1,5 +1,6 @@
 //! Tells a write in flight from a real difference, by reading a row on both clusters until it is equal or time is up.
 
+use std::hash::{DefaultHasher, Hasher};
 use std::time::Duration;
 
 use futures_util::future::try_join;
@@ -9,6 +10,7 @@ use super::difference::{Difference, describe, differences};
 use super::rows::REQUESTS;
 use crate::error::Error;
 use crate::source::{Row, Source};
+use crate::table::is_list;
 
 /// The pauses between reads, as divisors of the longest delay of a write. They add up to that delay.
 const PAUSES: [u32; 7] = [64, 64, 32, 16, 8, 4, 2];
@@ -26,13 +28,29 @@ pub(super) enum Verdict<'a> {
     Different(Lasting<'a>),
 }
 
+/// The differences that one read has shown. A second read that shows the same can stand for all others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Sighting {
+    pub(super) fingerprint: u64,
+    /// The monotonic time by which the writes that were in flight have arrived.
+    pub(super) due: Duration,
+}
+
+fn fingerprint(found: &[Difference<'_>]) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    for one in found {
+        hasher.write_u64(one.fingerprint());
+    }
+    hasher.finish()
+}
+
 /// A row with differences that every read has shown.
 pub(super) struct Lasting<'a> {
     rereader: &'a Rereader<'a>,
     rows: [Option<Row>; 2],
-    /// Sorted.
-    fingerprints: Vec<u64>,
-    /// The microsecond of the first read. Every earlier write had arrived by the last.
+    /// Sorted; `None` if all differences have lasted.
+    fingerprints: Option<Vec<u64>>,
+    /// A microsecond from the first read on. Every earlier write had arrived by the last read.
     pub(super) since: i64,
     /// Only rows with a turn keep their cells in memory.
     _turn: SemaphorePermit<'a>,
@@ -43,8 +61,14 @@ impl Lasting<'_> {
         let mut all = self
             .rereader
             .differences(self.rows.each_ref().map(Option::as_ref));
-        all.retain(|one| self.fingerprints.binary_search(&one.fingerprint()).is_ok());
+        if let Some(lasting) = &self.fingerprints {
+            all.retain(|one| lasting.binary_search(&one.fingerprint()).is_ok());
+        }
         all
+    }
+
+    pub(super) const fn source(&self) -> Option<&Row> {
+        self.rows[0].as_ref()
     }
 }
 
@@ -103,7 +127,58 @@ impl<'a> Rereader<'a> {
             .expect("it is never closed")
     }
 
-    pub(super) async fn verdict(&self, key: &Row) -> Result<Verdict<'_>, Error> {
+    pub(super) fn delay_micros(&self) -> i64 {
+        i64::try_from(self.delay.as_micros()).expect("--max-write-delay is at most an hour")
+    }
+
+    /// The differences of a read that has just ended, if two reads suffice to correct them.
+    ///
+    /// Both reads can meet a write in flight, such as an insert and later its delete. A needless correction loses to
+    /// that delete, except in a counter or a list. An element that is older than the delay was not in flight.
+    pub(super) fn sighting(&self, found: &[Difference<'_>]) -> Option<Sighting> {
+        let arrived = self.now() - self.delay_micros();
+        let lists = found.iter().filter(|one| one.column.is_some_and(is_list));
+        let mut elements = lists.flat_map(|one| one.source.iter().chain(one.target));
+        let suffices = !self.from.table.has_counters()
+            && elements.all(|cell| cell.time.is_some_and(|time| time <= arrived));
+        suffices.then(|| Sighting {
+            fingerprint: fingerprint(found),
+            due: self.from.cluster.environment.monotonic() + self.delay,
+        })
+    }
+
+    /// It takes a single read if the row has not changed since a sighting.
+    pub(super) async fn verdict(
+        &self,
+        key: &Row,
+        sighting: Option<Sighting>,
+    ) -> Result<Verdict<'_>, Error> {
+        if let Some(sighting) = sighting {
+            let now = self.from.cluster.environment.monotonic();
+            if let Some(rest) = sighting.due.checked_sub(now) {
+                tokio::time::sleep(rest).await;
+            }
+            let turn = self.turns.acquire().await.expect("it is never closed");
+            let since = self.now() - self.delay_micros();
+            let (ours, theirs) = Box::pin(try_join(self.from.find(key), self.to.find(key))).await?;
+            let found = self.differences([ours.as_ref(), theirs.as_ref()]);
+            if found.is_empty() {
+                return Ok(Verdict::Equal);
+            }
+            if fingerprint(&found) == sighting.fingerprint {
+                return Ok(Verdict::Different(Lasting {
+                    rereader: self,
+                    rows: [ours, theirs],
+                    fingerprints: None,
+                    since,
+                    _turn: turn,
+                }));
+            }
+        }
+        self.watch(key).await
+    }
+
+    async fn watch(&self, key: &Row) -> Result<Verdict<'_>, Error> {
         let (mut pauses, mut first, mut agreed) = (PAUSES.iter(), None, None);
         loop {
             let turn = self.turns.acquire().await.expect("it is never closed");
@@ -137,7 +212,7 @@ impl<'a> Rereader<'a> {
                 return Ok(Verdict::Different(Lasting {
                     rereader: self,
                     rows: [ours, theirs],
-                    fingerprints: std::mem::take(lasting),
+                    fingerprints: Some(std::mem::take(lasting)),
                     since: *since,
                     _turn: turn,
                 }));

@@ -6,8 +6,13 @@ use std::time::Duration;
 
 use cql_client::describe_failure;
 use futures_util::{StreamExt, TryStreamExt, stream};
+use parking_lot::Mutex;
 use scylla::errors::ExecutionError;
 
+use super::guesses::{Guess, Guesses};
+use super::pieces;
+pub(super) use super::pieces::BATCH_STATEMENTS;
+use super::rules::Rules;
 use super::schema;
 use super::state::State;
 use super::writes::{RECENT_MICROS, Write, Writes};
@@ -22,7 +27,6 @@ use crate::table::{Column, is_list, joined};
 const RANGES_PER_JOB: usize = 4;
 /// Requests of one job that are in flight.
 pub(super) const REQUESTS: usize = 8;
-pub(super) const BATCH_STATEMENTS: usize = 100;
 /// With more, the cause is the table and not its rows.
 const REFUSED_MAX: u64 = 20;
 /// How long a write with an unknown outcome may still be in flight. Servers give up after 2 s by default, and after 5 s for counters.
@@ -42,6 +46,8 @@ struct Copy<'a> {
     progress: Progress,
     rows: AtomicU64,
     refused: AtomicU64,
+    guesses: Mutex<Guesses>,
+    rules: Option<&'a Rules<'a>>,
     /// If the table is followed, the monotonic time at which the copy gives way to the feed.
     pauses_at: Option<Duration>,
 }
@@ -58,6 +64,17 @@ pub(super) async fn copy(
     state: &State,
     jobs: usize,
     slice: Option<Duration>,
+) -> Result<u64, Error> {
+    copy_with([from, to], state, jobs, slice, None).await
+}
+
+/// Like [`copy`], but suspends those of the target's `rules` that refuse a row.
+pub(super) async fn copy_with(
+    [from, to]: [&Source<'_>; 2],
+    state: &State,
+    jobs: usize,
+    slice: Option<Duration>,
+    rules: Option<&Rules<'_>>,
 ) -> Result<u64, Error> {
     let (table, name) = (&from.table, from.table.quoted());
     let ids = [
@@ -95,6 +112,8 @@ pub(super) async fn copy(
         name,
         rows: AtomicU64::new(0),
         refused: AtomicU64::new(0),
+        guesses: Mutex::default(),
+        rules,
     };
     // The run before may have ended with writes in flight.
     if is_resumed && copy.needs_old_rows && left > 0 {
@@ -128,6 +147,7 @@ pub(super) async fn copy(
             String::new()
         },
     ));
+    copy.guesses.into_inner().report(to).await?;
     Ok(refused)
 }
 
@@ -163,6 +183,9 @@ impl Copy<'_> {
                     .map(Ok)
                     .try_for_each_concurrent(REQUESTS, |row| self.row(row))
                     .await?;
+            }
+            for row in &page {
+                self.guesses.lock().add(Guess::of(&self.from.table, row));
             }
             // The last partition may go on in the next page.
             let after = last.token.saturating_sub(1).max(done);
@@ -255,7 +278,7 @@ impl Copy<'_> {
 
     /// Writes one row, whatever part of it the target already has.
     async fn row(&self, row: &Row) -> Result<(), Error> {
-        let mut attempt = 0;
+        let (mut attempt, mut lifted) = (0, Vec::new());
         loop {
             let old = if self.needs_old_rows {
                 self.to.find(row).await?
@@ -270,14 +293,24 @@ impl Copy<'_> {
                 attempt += 1;
                 continue;
             }
-            let why = describe_failure(&error);
+            let mut why = describe_failure(&error);
+            let is_refused = WriteOutcome::of(&error) == WriteOutcome::Refused;
+            if let Some(rules) = self
+                .rules
+                .filter(|_| is_refused && !why.contains(DUPLICATE))
+            {
+                if rules.lift(&why, &mut lifted).await? {
+                    continue;
+                }
+                why = rules.explain(&why);
+            }
             let is_followed = self.pauses_at.is_some();
             // The value has moved between two rows during the copy, so the feed brings both.
             if is_followed && why.contains(DUPLICATE) {
                 return Ok(());
             }
             if is_followed
-                || WriteOutcome::of(&error) != WriteOutcome::Refused
+                || !is_refused
                 || self.refused.fetch_add(1, Ordering::Relaxed) >= REFUSED_MAX
             {
                 return Err(self.to.cluster.blame(&why));
@@ -300,7 +333,7 @@ impl Copy<'_> {
     /// In order, since a list is appended to.
     async fn send(&self, writes: &[Write<'_>]) -> Result<(), Box<ExecutionError>> {
         let requests = writes.split_inclusive(|write| self.writes.is_prepend(write));
-        for part in requests.flat_map(|writes| writes.chunks(BATCH_STATEMENTS)) {
+        for part in requests.flat_map(pieces::requests) {
             let part: Vec<_> = part
                 .iter()
                 .map(|(statement, values)| (*statement, Bound(values, None)))

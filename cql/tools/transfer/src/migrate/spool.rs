@@ -2,14 +2,16 @@
 
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
+use std::time::Duration;
 
+use super::reread::Sighting;
 use crate::error::Error;
 use crate::request::{bound_key, values};
 
-const BYTES_MAX: usize = 1 << 30;
+const BYTES_MAX: usize = 2 << 30;
 
 /// A key, with the memory that its row takes while it is read again.
-type Entry = (Vec<Vec<u8>>, u32);
+type Entry = (Vec<Vec<u8>>, u32, Option<Sighting>);
 
 #[derive(Default)]
 pub(super) struct Spool {
@@ -23,9 +25,19 @@ fn failure(error: io::Error) -> Error {
 }
 
 impl Spool {
-    pub(super) fn push(&mut self, key: &[Vec<u8>], weight: u32) -> Result<(), Error> {
+    pub(super) fn push(
+        &mut self,
+        key: &[Vec<u8>],
+        weight: u32,
+        sighting: Option<Sighting>,
+    ) -> Result<(), Error> {
         let key = bound_key(key);
-        let entry = [&weight.to_ne_bytes()[..], &key.len().to_ne_bytes(), &key].concat();
+        let mut entry = [&weight.to_ne_bytes()[..], &key.len().to_ne_bytes(), &key].concat();
+        entry.push(sighting.is_some().into());
+        if let Some(Sighting { fingerprint, due }) = sighting {
+            let micros = u64::try_from(due.as_micros()).unwrap_or(u64::MAX);
+            entry.extend([fingerprint, micros].map(u64::to_ne_bytes).as_flattened());
+        }
         self.bytes += entry.len();
         if self.bytes > BYTES_MAX {
             return Err("too many rows differ to reconcile them one by one; check --from and --to, and copy the table again".into());
@@ -48,14 +60,24 @@ impl Spool {
     }
 }
 
+fn array<const N: usize>(file: &mut impl Read) -> io::Result<[u8; N]> {
+    let mut bytes = [0; N];
+    file.read_exact(&mut bytes).map(|()| bytes)
+}
+
 fn read(file: &mut impl Read) -> io::Result<Entry> {
-    let (mut weight, mut len) = ([0; 4], [0; size_of::<usize>()]);
-    file.read_exact(&mut weight)?;
-    file.read_exact(&mut len)?;
-    let mut key = vec![0; usize::from_ne_bytes(len)];
+    let weight = u32::from_ne_bytes(array(file)?);
+    let mut key = vec![0; usize::from_ne_bytes(array(file)?)];
     file.read_exact(&mut key)?;
     let key = values(&key).flatten().map(<[u8]>::to_vec).collect();
-    Ok((key, u32::from_ne_bytes(weight)))
+    let sighting = match array(file)? {
+        [0] => None,
+        [_] => Some(Sighting {
+            fingerprint: u64::from_ne_bytes(array(file)?),
+            due: Duration::from_micros(u64::from_ne_bytes(array(file)?)),
+        }),
+    };
+    Ok((key, weight, sighting))
 }
 
 #[cfg(test)]
@@ -65,12 +87,22 @@ mod tests {
     #[test]
     fn a_full_spool_refuses_a_key_and_keeps_the_others() {
         let (mut spool, key) = (Spool::default(), vec![vec![7], Vec::new()]);
-        spool.push(&key, 1).unwrap();
-        spool.bytes = BYTES_MAX - spool.bytes;
-        spool.push(&key, 2).unwrap();
-        assert!(spool.push(&key, 3).unwrap_err().0.contains("too many rows"));
+        let sighting = Some(Sighting {
+            fingerprint: 8,
+            due: Duration::from_micros(9),
+        });
+        spool.push(&key, 1, None).unwrap();
+        spool.push(&key, 2, sighting).unwrap();
+        spool.bytes = BYTES_MAX;
+        assert!(
+            spool
+                .push(&key, 3, None)
+                .unwrap_err()
+                .0
+                .contains("too many rows")
+        );
         let entries = Vec::from_iter(spool.entries().unwrap().map(Result::unwrap));
-        assert_eq!(entries, [(key.clone(), 1), (key, 2)]);
+        assert_eq!(entries, [(key.clone(), 1, None), (key, 2, sighting)]);
     }
 
     #[test]
@@ -80,7 +112,7 @@ mod tests {
             file: Some(BufWriter::new(full)),
             ..Spool::default()
         };
-        spool.push(&[vec![7]], 1).unwrap();
+        spool.push(&[vec![7]], 1, None).unwrap();
         assert!(spool.entries().err().unwrap().0.contains("set TMPDIR"));
     }
 }

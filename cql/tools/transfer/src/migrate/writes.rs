@@ -1,4 +1,5 @@
-//! The statements that give the target a row of the source: one for each write time and TTL among its cells.
+//! The statements that give the target a row of the source: one for each write time and TTL among its cells, and more
+//! if it is large.
 //!
 //! Most can be repeated. Appends to lists and increments cannot, so they are only what the target's row still lacks.
 
@@ -8,13 +9,12 @@ use cql_types::CqlType;
 use scylla::statement::prepared::PreparedStatement;
 
 use super::difference::newest;
+use super::guesses::{KEY_ONLY_TIME, marker};
+use super::pieces::{self, STATEMENT_BYTES, stored_bytes};
 use crate::error::Error;
 use crate::request::{push_unset, push_value};
 use crate::source::{Cell, Row, Source, assembled, bigint, fields, key_condition};
 use crate::table::{Column, Kind, is_list, joined};
-
-/// The write time of a row that has only its key, which CQL does not tell. Every real write or delete is newer.
-pub(super) const KEY_ONLY_TIME: i64 = 1;
 
 /// A write that is younger than this may still be on its way to one of the clusters.
 pub(super) const RECENT_MICROS: i64 = 60_000_000;
@@ -131,7 +131,7 @@ impl Statements {
             );
         }
         let mut update = None;
-        if to.takes_times && !table.has_counters() && own().next().is_some() {
+        if !table.has_counters() && own().next().is_some() {
             let set = joined(own(), ", ", |(_, c)| format!("{} = ?", c.quoted()));
             let text = format!("UPDATE {name} {using} SET {set} WHERE {key}");
             update = Some(to.cluster.prepare(&text).await?);
@@ -190,8 +190,7 @@ impl<'a> Writes<'a> {
             return increments(statements, row, old_cells);
         }
         let lifetime = self.lifetimes(row);
-        let mut writes = Vec::new();
-        let mut inserts: BTreeMap<Lifetime, Vec<(usize, Vec<u8>)>> = BTreeMap::new();
+        let (mut columns, mut additions) = (Vec::new(), Vec::new());
         for (at, column) in self.to.table.columns.iter().enumerate() {
             let cells = row.cells_of(at);
             let Some(first) = cells.first() else {
@@ -201,49 +200,75 @@ impl<'a> Writes<'a> {
             let is_uniform = !self.merges
                 && old.is_empty()
                 && cells.iter().all(|cell| lifetime(cell) == lifetime(first));
+            let head = pieces::statements(cells).next().unwrap_or_default();
+            let (_, tail) = cells.split_at(head.len());
+            // Without write times, only an assignment removes the elements of an earlier copy.
+            let is_assigned = is_uniform
+                && lifetime(first).0 <= tombstone_limit(row)
+                && (tail.is_empty() || !self.to.takes_times);
             match statements.parts.get(&at) {
-                Some(parts) if !is_uniform || lifetime(first).0 > tombstone_limit(row) => {
-                    if is_uniform && !row.is_static {
-                        inserts.entry(lifetime(first)).or_default();
+                Some(parts) if !is_assigned => {
+                    self.parts(parts, column, row, (cells, old), &lifetime, &mut additions)
+                }
+                parts => {
+                    let bytes: usize = head.iter().map(stored_bytes).sum();
+                    columns.push((bytes, at, lifetime(first), assembled(column, head)));
+                    if let Some(parts) = parts {
+                        self.add(parts, column, row, tail, &lifetime, &mut additions);
                     }
-                    self.parts(parts, column, row, (cells, old), &lifetime, &mut writes)
-                }
-                _ => inserts
-                    .entry(lifetime(first))
-                    .or_default()
-                    .push((at, assembled(column, cells))),
-            }
-        }
-        if row.cells.is_empty() {
-            inserts.insert((KEY_ONLY_TIME, None), Vec::new());
-        } else if self.merges && inserts.is_empty() && !row.is_static {
-            // Like any copied row, it must be able to outlive the deletion of its cells.
-            inserts.extend(row.cells.first().map(|cell| (lifetime(cell), Vec::new())));
-        }
-        for (nth, (lifetime, values)) in inserts.into_iter().enumerate() {
-            // The oldest cells most likely came with the row. A marker with later ones would give the row their TTL.
-            let update = statements.update.as_ref().filter(|_| nth > 0);
-            if update.is_some() && values.is_empty() {
-                continue;
-            }
-            let (mut out, mut values) = (Vec::new(), values.iter().peekable());
-            match update {
-                Some(_) => self.push_lifetime(lifetime, &mut out),
-                None => row.push_key(&mut out),
-            }
-            for column in &statements.columns {
-                match values.next_if(|(at, _)| at == column) {
-                    Some((_, value)) => push_value(Some(value), &mut out),
-                    None => push_unset(&mut out),
                 }
             }
-            match update {
-                Some(_) => row.push_key(&mut out),
-                None => self.push_lifetime(lifetime, &mut out),
-            }
-            writes.push((update.unwrap_or(&statements.whole), out));
         }
-        writes
+        let marker = marker(&row.cells).map_or((KEY_ONLY_TIME, None), &lifetime);
+        let marker = (!row.is_static).then_some((0, marker));
+        let mut groups = BTreeMap::from_iter(marker.map(|marker| (marker, BTreeMap::new())));
+        // Small values go first, since a write that changes an index or the key of a view must fit a transaction.
+        columns.sort_unstable_by_key(|(bytes, ..)| *bytes);
+        let (mut piece, mut sum) = (0_usize, 0);
+        for (bytes, at, lifetime, value) in columns {
+            sum += bytes;
+            if sum > STATEMENT_BYTES {
+                (piece, sum) = (piece + 1, bytes);
+            }
+            groups
+                .entry((piece, lifetime))
+                .or_default()
+                .insert(at, value);
+        }
+        let assignments = groups.into_iter().map(|(group, values)| {
+            self.assign(statements, row, group.1, &values, Some(group) == marker)
+        });
+        assignments.chain(additions).collect()
+    }
+
+    /// Sets whole columns, given by their indexes.
+    fn assign<'s>(
+        &self,
+        statements: &'s Statements,
+        row: &Row,
+        lifetime: Lifetime,
+        values: &BTreeMap<usize, Vec<u8>>,
+        has_marker: bool,
+    ) -> Write<'s> {
+        let (update, mut out) = (
+            statements.update.as_ref().filter(|_| !has_marker),
+            Vec::new(),
+        );
+        match update {
+            Some(_) => self.push_lifetime(lifetime, &mut out),
+            None => row.push_key(&mut out),
+        }
+        for column in &statements.columns {
+            match values.get(column) {
+                Some(value) => push_value(Some(value), &mut out),
+                None => push_unset(&mut out),
+            }
+        }
+        match update {
+            Some(_) => row.push_key(&mut out),
+            None => self.push_lifetime(lifetime, &mut out),
+        }
+        (update.unwrap_or(&statements.whole), out)
     }
 
     /// A cell that the source tells nothing about was most likely written with the rest of its row.
@@ -281,11 +306,7 @@ impl<'a> Writes<'a> {
     /// Writes a collection or user type piece by piece.
     fn parts<'s>(
         &self,
-        Parts {
-            add,
-            clear,
-            prepend,
-        }: &'s Parts,
+        parts @ Parts { clear, prepend, .. }: &'s Parts,
         column: &Column,
         row: &Row,
         (cells, old): (&[Cell], &[Cell]),
@@ -321,7 +342,11 @@ impl<'a> Writes<'a> {
             // Anything but its missing front would mix two lists. The comparison reports the row then.
             if let Some(prepend) = prepend.as_ref().filter(|_| takes_times && !self.merges) {
                 let front = missing_front(cells, old, tombstone_limit(row));
-                for run in front.chunk_by(|a, b| lifetime(a) == lifetime(b)).rev() {
+                let runs = front.chunk_by(|a, b| lifetime(a) == lifetime(b));
+                for run in Vec::from_iter(runs.flat_map(pieces::statements))
+                    .into_iter()
+                    .rev()
+                {
                     let mut out = Vec::new();
                     self.push_lifetime(run.first().map_or((0, None), lifetime), &mut out);
                     push_value(Some(&assembled(column, run)), &mut out);
@@ -338,7 +363,21 @@ impl<'a> Writes<'a> {
         if !is_list(column) {
             missing.sort_by_key(lifetime);
         }
-        for run in missing.chunk_by(|a, b| lifetime(a) == lifetime(b)) {
+        self.add(parts, column, row, &missing, lifetime, writes);
+    }
+
+    /// Adds elements or sets fields, in their order.
+    fn add<'s>(
+        &self,
+        Parts { add, .. }: &'s Parts,
+        column: &Column,
+        row: &Row,
+        cells: &[Cell],
+        lifetime: &impl Fn(&Cell) -> Lifetime,
+        writes: &mut Vec<Write<'s>>,
+    ) {
+        let runs = cells.chunk_by(|a, b| lifetime(a) == lifetime(b));
+        for run in runs.flat_map(pieces::statements) {
             let mut out = Vec::new();
             self.push_lifetime(run.first().map_or((0, None), lifetime), &mut out);
             match &column.ty {

@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 
 use crate::error::Error;
+use crate::migrate::guesses::{Guess, Guesses};
 use crate::request::{RING, TokenRange, split};
 use crate::source::Source;
 
@@ -26,6 +27,7 @@ pub(super) struct Sample {
     /// The bytes of keys and values.
     pub(super) bytes: u64,
     pub(super) seconds: f64,
+    pub(super) guesses: Guesses,
     /// Whether the table may have more rows.
     pub(super) is_partial: bool,
     /// The partitions that were read to their end, their rows, and the share of the ring that holds them.
@@ -53,6 +55,7 @@ impl Sample {
         for part in parts {
             sum.rows += part.rows;
             sum.bytes += part.bytes;
+            sum.guesses.merge(part.guesses);
             sum.is_partial |= part.is_partial;
             sum.partitions += part.partitions;
             sum.covered_rows += part.covered_rows;
@@ -76,6 +79,7 @@ impl Sample {
                     .map(|bytes| bytes.len() as u64)
                     .sum::<u64>();
                 sample.rows += 1;
+                sample.guesses.add(Guess::of(&source.table, &row));
             }
             if sample.rows >= JOB_ROWS || sample.bytes >= JOB_BYTES {
                 // The last partition may go on.

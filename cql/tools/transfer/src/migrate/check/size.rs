@@ -10,6 +10,7 @@ use super::catalog::{Record, Scope};
 use super::report::{Level, Report};
 use super::sample::{Sample, width};
 use crate::error::counted;
+use crate::migrate::guesses::Guess;
 use crate::source::Source;
 
 /// No further table is sampled after this time.
@@ -114,6 +115,34 @@ fn size_of_table(estimate: Option<f64>, sample: Option<&Sample>) -> Option<Size>
     })
 }
 
+/// Only the rows tell whether the copy must guess their TTLs.
+fn check_lifetimes(source: &Source<'_>, sample: &Sample, report: &mut Report) {
+    let name = source.table.quoted();
+    let basis = if sample.is_partial {
+        format!(", in a sample of {}", counted(sample.rows, "row"))
+    } else {
+        String::new()
+    };
+    for (guess, count) in sample.guesses.counts() {
+        let text = match guess {
+            Guess::WithoutCells => {
+                "CQL does not show when a row without cells expires. The copy gives it the table's full default TTL, or none. If that is wrong, let the application write it again."
+            }
+            Guess::Expiring => {
+                "CQL does not show whether a row outlives its cells, as it does after an INSERT with a longer TTL or none. The copy lets it expire with its last cell."
+            }
+            // The section on the schema names these columns.
+            Guess::Untimed => continue,
+        };
+        let subject = format!("{name}: {}{basis}", guess.describe(count));
+        report.add(Level::Differs, text, subject);
+    }
+    if sample.is_partial && sample.guesses.rows() == 0 && !source.table.has_counters() {
+        let text = "Outside their samples, these tables can have rows whose TTL the copy must guess. It prints their number.";
+        report.add(Level::NotChecked, text, name);
+    }
+}
+
 pub(super) async fn estimate(scope: &Scope<'_>, sources: &[Source<'_>], report: &mut Report) {
     let estimates = read_estimates(scope, report).await;
     let sources = BTreeMap::from_iter(sources.iter().map(|source| (source.table.quoted(), source)));
@@ -131,7 +160,7 @@ pub(super) async fn estimate(scope: &Scope<'_>, sources: &[Source<'_>], report: 
         match sources.get(name) {
             Some(source) if clock.monotonic() < deadline => {
                 match Sample::read(source, scope.jobs).await {
-                    Ok(read) => sample = Some(read),
+                    Ok(read) => check_lifetimes(source, sample.insert(read), report),
                     Err(why) => report.unread(&format!("a sample of {name}"), &why),
                 }
             }

@@ -1,0 +1,229 @@
+//! The target's rules for new writes, which stored rows can be older than.
+//!
+//! A rule is suspended once it has refused a row. The state file keeps the statement that restores it, as for constraints.
+
+use cql_client::described::tokens;
+use cql_client::quote_table;
+use cql_types::CqlType;
+use tokio::sync::OnceCell;
+
+use super::constraints::{self, Constraints};
+use super::schema::Described;
+use crate::error::{Error, say};
+use crate::request::RING;
+use crate::source::Source;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    Constraint,
+    Guardrail,
+    VectorIndex,
+    Cdc,
+}
+
+impl Kind {
+    /// The kind of rule that can have caused a refusal.
+    fn of(refusal: &str) -> Self {
+        if refusal.contains("Cannot index this vector") {
+            Self::VectorIndex
+        } else if refusal.contains("by the guardrail") {
+            Self::Guardrail
+        } else if refusal.contains("constraint") || refusal.contains("has to be specified") {
+            Self::Constraint
+        } else {
+            // It lowers other limits, whose messages do not name it.
+            Self::Cdc
+        }
+    }
+}
+
+struct Rule {
+    kind: Kind,
+    name: String,
+    suspend: String,
+    resume: String,
+    is_suspended: OnceCell<()>,
+}
+
+/// The rules of one table of the target.
+pub(super) struct Rules<'a> {
+    to: &'a Source<'a>,
+    all: Vec<Rule>,
+    /// `None` if nothing may be suspended.
+    constraints: Option<&'a Constraints<'a>>,
+    /// The kinds that others may rely on, and that therefore stay in force.
+    kept: Vec<Kind>,
+}
+
+/// The value of an option in a `CREATE TABLE`.
+fn option(statement: &str, name: &str) -> Option<String> {
+    let tokens = Vec::from_iter(tokens(statement));
+    let options = tokens.split(|token| ["WITH", "AND", ";"].contains(token));
+    // The constraints of a column can look like an option, but come earlier.
+    options.rev().find_map(|option| {
+        let option = option.concat();
+        let value = option.trim().strip_prefix(name)?.strip_prefix(" = ")?;
+        Some(value.to_owned())
+    })
+}
+
+impl<'a> Rules<'a> {
+    pub(super) async fn new(
+        [from, to]: [&'a Source<'a>; 2],
+        constraints: Option<&'a Constraints<'a>>,
+    ) -> Result<Self, Error> {
+        let (table, mut all) = (to.table.quoted(), Vec::new());
+        let mut add = |kind, name, suspend, resume| {
+            all.push(Rule {
+                kind,
+                name,
+                suspend,
+                resume,
+                is_suspended: OnceCell::new(),
+            });
+        };
+        let declared = from.table.declarations(&from.cluster.session).await;
+        let ours = constraints::statements(&table, &declared.map_err(|e| from.cluster.blame(&e))?);
+        for (column, resume) in constraints::of_target(to.cluster, &to.table, &ours).await? {
+            let suspend = format!("ALTER TABLE {table} ALTER {column} DROP CHECK");
+            let name = format!("the constraint on {column}");
+            add(Kind::Constraint, name, suspend, resume);
+        }
+        // A target without `DESCRIBE` is older than all other rules.
+        let describe = format!("DESCRIBE TABLE {table}");
+        let described: Described = to.cluster.query(&describe, ()).await.unwrap_or_default();
+        let created = described.first().and_then(|row| row.3.as_deref());
+        for (kind, name, off) in [
+            (Kind::Guardrail, "large_data_guardrails_enabled", "false"),
+            (Kind::Cdc, "cdc", "{'enabled': false}"),
+        ] {
+            // Cassandra's `cdc = true` has no log table, and refuses no row.
+            let is_on = |on: &String| on != "false" && (kind != Kind::Cdc || on != "true");
+            if let Some(on) = created.and_then(|text| option(text, name)).filter(is_on) {
+                let set = |value| format!("ALTER TABLE IF EXISTS {table} WITH {name} = {value};");
+                add(kind, format!("the option {name}"), set(off), set(&on));
+            }
+        }
+        let vectors = to.table.columns.iter();
+        let vectors = vectors.filter(|column| matches!(column.ty, CqlType::Vector { .. }));
+        let vectors = Vec::from_iter(vectors.map(|column| format!(" ({}) ", column.quoted())));
+        for (_, kind, name, statement) in &described {
+            if let Some(statement) = statement.as_ref().filter(|_| kind == "index")
+                && vectors.iter().any(|column| statement.contains(column))
+            {
+                let index = quote_table(&to.table.keyspace, name.trim_matches('"'));
+                add(
+                    Kind::VectorIndex,
+                    format!("the index {name}"),
+                    format!("DROP INDEX IF EXISTS {index}"),
+                    statement.replacen("INDEX ", "INDEX IF NOT EXISTS ", 1),
+                );
+            }
+        }
+        Ok(Self {
+            to,
+            all,
+            constraints,
+            kept: Vec::new(),
+        })
+    }
+
+    fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Rule> {
+        self.all.iter().filter(move |rule| rule.kind == kind)
+    }
+
+    /// Prepares for a copy of all rows. CDC is suspended at once, since they are no changes, and would fill its log.
+    pub(super) async fn for_copy(
+        [from, to]: [&'a Source<'a>; 2],
+        constraints: &'a Constraints<'a>,
+    ) -> Result<Self, Error> {
+        let mut rules = Self::new([from, to], Some(constraints)).await?;
+        let (name, has_begun) = (to.table.quoted(), constraints.has_begun(&to.table).await?);
+        let has = |kind| rules.of_kind(kind).next().is_some();
+        let (has_cdc, has_index) = (has(Kind::Cdc), has(Kind::VectorIndex));
+        if !has_cdc && !has_index || has_begun && !constraints.state.has_ranges_left(&name) {
+            return Ok(rules);
+        }
+        if !constraints.has_consent && !to.is_empty(RING).await? {
+            rules.kept.push(Kind::VectorIndex);
+            // The rows of an interrupted copy have left no trace in the log, unlike those of an application.
+            if has_cdc && (!has_begun || rules.has_changes().await) {
+                rules.kept.push(Kind::Cdc);
+                say(&format!(
+                    "{name}: the target's table has rows, so it keeps CDC, and its feed gets each row as a change; \
+                     --suspend-constraints avoids that, but interrupts the feed"
+                ));
+            }
+        }
+        if has_cdc && from.scan(RING).next().await?.is_some() {
+            rules.suspend(Kind::Cdc).await?;
+        }
+        Ok(rules)
+    }
+
+    /// A log that cannot be read may have changes too.
+    async fn has_changes(&self) -> bool {
+        let table = &self.to.table;
+        let log = quote_table(&table.keyspace, &format!("{}_scylla_cdc_log", table.name));
+        let query = format!("SELECT \"cdc$batch_seq_no\" FROM {log} LIMIT 1");
+        let rows: Result<Vec<(i32,)>, _> = self.to.cluster.query(&query, ()).await;
+        !rows.is_ok_and(|rows| rows.is_empty())
+    }
+
+    fn suspender(&self, kind: Kind) -> Option<&Constraints<'a>> {
+        self.constraints.filter(|_| !self.kept.contains(&kind))
+    }
+
+    /// Returns whether there are such rules, and they may be suspended.
+    async fn suspend(&self, kind: Kind) -> Result<bool, Error> {
+        let Some(constraints) = self.suspender(kind) else {
+            return Ok(false);
+        };
+        let table = self.to.table.quoted();
+        for rule in self.of_kind(kind) {
+            let suspend =
+                || constraints.suspend_rule(&table, &rule.name, &rule.suspend, &rule.resume);
+            Box::pin(rule.is_suspended.get_or_try_init(suspend)).await?;
+        }
+        Ok(self.of_kind(kind).next().is_some())
+    }
+
+    /// Suspends what has refused a row, and returns whether to write it again. `tried` belongs to that row.
+    pub(super) async fn lift(&self, refusal: &str, tried: &mut Vec<Kind>) -> Result<bool, Error> {
+        let kind = Kind::of(refusal);
+        if tried.contains(&kind) {
+            return Ok(false);
+        }
+        tried.push(kind);
+        self.suspend(kind).await
+    }
+
+    /// A refusal, with the remedy if a rule in force can be its cause.
+    pub(super) fn explain(&self, refusal: &str) -> String {
+        let kind = Kind::of(refusal);
+        if self.of_kind(kind).next().is_none() || self.suspender(kind).is_some() {
+            return refusal.to_owned();
+        }
+        let rule = match kind {
+            Kind::Constraint => "the constraints",
+            Kind::Guardrail => "the guardrails",
+            Kind::VectorIndex => "the index",
+            Kind::Cdc => "CDC, which limits the size and the timestamp of a write",
+        };
+        format!("{refusal}; pass --suspend-constraints to suspend {rule}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_option_is_not_found_in_names_or_strings() {
+        let table = "CREATE TABLE t (\n    cdc int CHECK cdc > 0 AND cdc = 9\n) WITH comment = 'AND cdc = true'\n    \
+            AND cdc = {'enabled': 'true'}\n    AND last = true;";
+        assert_eq!(option(table, "cdc").unwrap(), "{'enabled': 'true'}");
+        assert_eq!(option(table, "last").unwrap(), "true");
+        assert_eq!(option(table, "com"), None);
+    }
+}
