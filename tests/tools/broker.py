@@ -41,68 +41,29 @@ class Broker:
 
     def __init__(self, classpath, directory):
         with ExitStack() as stack:
-            ports = [
-                stack.enter_context(
-                    socket.create_server(("127.0.0.1", 0))
-                ).getsockname()[1]
-                for _ in range(3)
-            ]
+            ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)]
         self.plain, self.secure, controller = (f"127.0.0.1:{port}" for port in ports)
-        self.client = {
-            "bootstrap.servers": self.plain,
-            "log_level": 0,
-            "reconnect.backoff.max.ms": 200,
-        }
+        self.client = {"bootstrap.servers": self.plain, "log_level": 0, "reconnect.backoff.max.ms": 200}
         self._directory, self._process = directory, None
-        self._java = [
-            "java",
-            "-Xmx256m",
-            "-XX:+UseSerialGC",
-            "-XX:TieredStopAtLevel=1",
-            "-cp",
-            classpath,
-        ]
-        login = {
-            "security": "org.apache.kafka.common.security",
-            "user": USER,
-            "password": PASSWORD,
-        }
-        settings = SETTINGS.format(
-            plain=self.plain, secure=self.secure, controller=controller, **login
-        )
+        self._java = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classpath]
+        login = {"security": "org.apache.kafka.common.security", "user": USER, "password": PASSWORD}
+        settings = SETTINGS.format(plain=self.plain, secure=self.secure, controller=controller, **login)
         (directory / "settings").write_text(settings)
-        files = [
-            (CERTIFICATES / name).read_text() for name in ("p256.key", "plain.pem")
-        ]
+        files = [(CERTIFICATES / name).read_text() for name in ("p256.key", "plain.pem")]
         (directory / "keystore.pem").write_text("".join(files))
-        users = [
-            f"--add-scram=SCRAM-SHA-{bits}=[name={USER},password={PASSWORD}]"
-            for bits in (256, 512)
-        ]
-        command = [
-            "kafka.tools.StorageTool",
-            "format",
-            "--cluster-id=messina",
-            "--config=settings",
-            *users,
-        ]
-        subprocess.run(
-            [*self._java, *command], cwd=directory, timeout=TIMEOUT, check=True
-        )
+        users = [f"--add-scram=SCRAM-SHA-{bits}=[name={USER},password={PASSWORD}]" for bits in (256, 512)]
+        command = ["kafka.tools.StorageTool", "format", "--cluster-id=messina", "--config=settings", *users]
+        subprocess.run([*self._java, *command], cwd=directory, timeout=TIMEOUT, check=True)
 
     def start(self):
-        self._process = Background(
-            [*self._java, "kafka.Kafka", "settings"], self._directory, "broker"
-        )
+        self._process = Background([*self._java, "kafka.Kafka", "settings"], self._directory, "broker")
 
     def kill(self):
         self._process.kill()
 
     def create(self, topic, config=None):
         admin = AdminClient(self.client)
-        admin.create_topics(
-            [NewTopic(topic, PARTITIONS, config=config or {})], request_timeout=TIMEOUT
-        )[topic].result()
+        admin.create_topics([NewTopic(topic, PARTITIONS, config=config or {})], request_timeout=TIMEOUT)[topic].result()
         assert self.records(topic) == []
 
     @contextmanager
@@ -123,50 +84,25 @@ class Broker:
         one = (1).to_bytes(4)
         header = struct.pack(">hhi", ALTER_CLIENT_QUOTAS, 0, 0) + string("test")
         entity = string("client-id") + string(client_id)
-        operation = string("producer_byte_rate") + struct.pack(
-            ">d?", rate or 0, rate is None
-        )
-        request = (
-            header + one + one + entity + one + operation + struct.pack("?", False)
-        )
+        operation = string("producer_byte_rate") + struct.pack(">d?", rate or 0, rate is None)
+        request = header + one + one + entity + one + operation + struct.pack("?", False)
         host, port = self.plain.split(":")
-        with (
-            socket.create_connection((host, int(port)), TIMEOUT) as connection,
-            connection.makefile("rb") as response,
-        ):
+        with socket.create_connection((host, int(port)), TIMEOUT) as connection, connection.makefile("rb") as response:
             connection.sendall(len(request).to_bytes(4) + request)
-            _size, _correlation, _throttle, entries, error = struct.unpack(
-                ">iiiih", response.read(18)
-            )
+            _size, _correlation, _throttle, entries, error = struct.unpack(">iiiih", response.read(18))
         assert (entries, error) == (1, 0)
 
     def records(self, topic):
         """All that the topic has, as librdkafka reads it."""
-        settings = {
-            "group.id": "test",
-            "enable.auto.commit": False,
-            "enable.partition.eof": True,
-            "check.crcs": True,
-        }
-        with closing(
-            Consumer(self.client | settings | {"fetch.wait.max.ms": 10})
-        ) as consumer:
-            self._process.until(
-                lambda: consumer.list_topics(topic, TIMEOUT).topics[topic].partitions
-            )
-            consumer.assign(
-                [
-                    TopicPartition(topic, index, OFFSET_BEGINNING)
-                    for index in range(PARTITIONS)
-                ]
-            )
+        settings = {"group.id": "test", "enable.auto.commit": False, "enable.partition.eof": True, "check.crcs": True}
+        with closing(Consumer(self.client | settings | {"fetch.wait.max.ms": 10})) as consumer:
+            self._process.until(lambda: consumer.list_topics(topic, TIMEOUT).topics[topic].partitions)
+            consumer.assign([TopicPartition(topic, index, OFFSET_BEGINNING) for index in range(PARTITIONS)])
             records, ended = [], set()
             while len(ended) < PARTITIONS:
                 record = consumer.poll(TIMEOUT)
                 if record.error():
-                    assert record.error().code() == KafkaError._PARTITION_EOF, (
-                        record.error()
-                    )
+                    assert record.error().code() == KafkaError._PARTITION_EOF, record.error()
                     ended.add(record.partition())
                 else:
                     records.append(record)
