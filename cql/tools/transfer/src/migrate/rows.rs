@@ -83,6 +83,10 @@ pub(super) async fn copy_with(
     ];
     let now = from.cluster.environment.wall_micros();
     let (saved, is_resumed) = state.begin(&name, ids, ranges(jobs), now)?;
+    if rules.is_some_and(|rules| rules.was_empty) {
+        let now = from.cluster.environment.monotonic();
+        state.update(&name, now, |saved| saved.was_empty = true)?;
+    }
     let is_resumed = is_resumed && slice.is_none();
     let columns = table.columns.iter().zip(&from.has_times);
     let untimed: Vec<&Column> = columns

@@ -53,6 +53,8 @@ pub(super) struct Rules<'a> {
     constraints: Option<&'a Constraints<'a>>,
     /// The kinds that others may rely on, and that therefore stay in force.
     kept: Vec<Kind>,
+    /// Whether a copy has found the table without rows.
+    pub(super) was_empty: bool,
 }
 
 /// The value of an option in a `CREATE TABLE`.
@@ -125,6 +127,7 @@ impl<'a> Rules<'a> {
             all,
             constraints,
             kept: Vec::new(),
+            was_empty: false,
         })
     }
 
@@ -144,11 +147,11 @@ impl<'a> Rules<'a> {
         if !has_cdc && !has_index || has_begun && !constraints.state.has_ranges_left(&name) {
             return Ok(rules);
         }
-        if !constraints.has_consent && !to.is_empty(RING).await? {
-            rules.kept.push(Kind::VectorIndex);
-            // The rows of an interrupted copy have left no trace in the log, unlike those of an application.
-            if has_cdc && (!has_begun || rules.has_changes().await) {
-                rules.kept.push(Kind::Cdc);
+        let saved = constraints.state.get(&name).filter(|_| has_begun);
+        rules.was_empty = saved.is_some_and(|saved| saved.was_empty) || to.is_empty(RING).await?;
+        if !rules.was_empty && !constraints.has_consent {
+            rules.kept = vec![Kind::VectorIndex, Kind::Cdc];
+            if has_cdc {
                 say(&format!(
                     "{name}: the target's table has rows, so it keeps CDC, and its feed gets each row as a change; \
                      --suspend-constraints avoids that, but interrupts the feed"
@@ -159,15 +162,6 @@ impl<'a> Rules<'a> {
             rules.suspend(Kind::Cdc).await?;
         }
         Ok(rules)
-    }
-
-    /// A log that cannot be read may have changes too.
-    async fn has_changes(&self) -> bool {
-        let table = &self.to.table;
-        let log = quote_table(&table.keyspace, &format!("{}_scylla_cdc_log", table.name));
-        let query = format!("SELECT \"cdc$batch_seq_no\" FROM {log} LIMIT 1");
-        let rows: Result<Vec<(i32,)>, _> = self.to.cluster.query(&query, ()).await;
-        !rows.is_ok_and(|rows| rows.is_empty())
     }
 
     fn suspender(&self, kind: Kind) -> Option<&Constraints<'a>> {

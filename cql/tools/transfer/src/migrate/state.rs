@@ -23,6 +23,9 @@ pub(super) struct Saved {
     pub(super) started: i64,
     pub(super) ranges: Vec<TokenRange>,
     pub(super) refused: u64,
+    /// Whether the target's table had no rows when the copy began, so that a resumed copy may suspend its rules again.
+    #[serde(default)]
+    pub(super) was_empty: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) followed: Option<Followed>,
 }
@@ -115,6 +118,7 @@ impl State {
             started: now_micros,
             ranges,
             refused: 0,
+            was_empty: false,
             followed: None,
         };
         self.set(table, saved.clone()).map(|()| (saved, false))

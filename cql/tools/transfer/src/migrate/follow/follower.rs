@@ -296,6 +296,7 @@ impl<'a, 'k> Follower<'a, 'k> {
                 Vec::new()
             },
             refused: 0,
+            was_empty: is_empty,
             followed: Some(Followed {
                 position: position.clone(),
                 dropped_until: definition.dropped_until(),

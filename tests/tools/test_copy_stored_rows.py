@@ -1,0 +1,196 @@
+"""`messina copy` says what it has guessed, and moves stored rows that the target would refuse as new writes."""
+
+import signal
+
+import pytest
+import test_copy_dual_writes
+from test_copy_dual_writes import (
+    COMPARE,
+    RECONCILE,
+    before,
+    intercepted,
+    is_reread,
+    is_write,
+)
+
+clusters = test_copy_dual_writes.clusters
+
+CONSENT = "--suspend-constraints"
+CDC = "cdc = {'enabled': true, 'preimage': 'full', 'postimage': true, 'ttl': 600}"
+STRONG = "WITH transactional_mode = 'full' AND tablets = {'min_tablet_count': 1}"
+
+
+def store(clusters, statement, *values):
+    source = clusters.sessions[0]
+    source.execute(source.prepare(statement), values)
+
+
+def assert_same_table(clusters):
+    ours, theirs = ([row.create_statement for row in one.execute("DESCRIBE TABLE t")] for one in clusters.sessions)
+    assert theirs == ours
+
+
+def logged(clusters):
+    """The number of rows in the target's CDC log."""
+    return clusters.sessions[1].execute("SELECT count(*) FROM t_scylla_cdc_log").one()[0]
+
+
+@pytest.mark.parametrize("mode", [(), RECONCILE], ids=["copy", "reconcile"])
+@pytest.mark.parametrize(("kind", "first", "second"), [("set<int>", "{1}", "{2}"), ("list<int>", "[1]", "[2]")])
+def test_a_row_outlives_elements_of_different_ages(clusters, mode, kind, first, second):
+    clusters.both(f"CREATE TABLE t (k int PRIMARY KEY, e {kind})")
+    clusters.source(f"INSERT INTO t (k, e) VALUES (1, {first}); UPDATE t SET e = e + {second} WHERE k = 1")
+    assert "GUESSED" not in clusters.copy(*mode)
+    clusters.both("DELETE e FROM t WHERE k = 1")
+    assert len(clusters.equal_rows()) == 1
+
+
+def test_a_strongly_consistent_row_does_not_get_the_ttl_of_a_later_update(clusters):
+    clusters.source(f"CREATE TABLE t (k int PRIMARY KEY, v int, w int) {STRONG}")
+    clusters.source("INSERT INTO t (k, v) VALUES (1, 1); UPDATE t USING TTL 9000 SET w = 1 WHERE k = 1")
+    clusters.copy()
+    stored = "".join(row.metadata or "" for row in clusters.sessions[1].execute("SELECT * FROM MUTATION_FRAGMENTS(t)"))
+    assert "ttl" not in stored.split('"marker":')[1].split("}")[0]
+
+
+@pytest.mark.parametrize(("default", "outcome"), [(0, "gets no TTL"), (9000, "gets the table's default TTL of 9000 s")])
+def test_each_command_counts_the_rows_whose_ttl_is_hidden(clusters, default, outcome):
+    clusters.source(f"""CREATE TABLE t (k int PRIMARY KEY, v int) WITH default_time_to_live = {default};
+        INSERT INTO t (k) VALUES (1) USING TTL 0; INSERT INTO t (k) VALUES (2) USING TTL 5000;
+        INSERT INTO t (k) VALUES (3) USING TTL 0; UPDATE t USING TTL 5000 SET v = 1 WHERE k = 3;
+        INSERT INTO t (k, v) VALUES (4, 1) USING TTL 0""")
+    hidden = "the TTL of 2 rows without cells", "the TTL of 1 row whose cells all expire"
+    checked = clusters.spawn("copy", "--check", "--from", clusters.addresses[0], clusters.keyspace).end().text()
+    copied, compared = clusters.copy(), clusters.copy(*COMPARE)
+    clusters.target("TRUNCATE t")
+    reconciled = clusters.copy("--reconcile")
+    for what in hidden:
+        assert f"- {clusters.keyspace}.t: {what}\n" in checked
+        assert f"t: GUESSED {what};" in copied and f"t: GUESSED {what};" in reconciled
+        assert f"t: NOT COMPARED: {what}\n" in compared
+    assert outcome in copied and outcome in reconciled
+    assert "4 rows equal, as far as CQL shows" in compared and "all TTLs of 3 rows" in compared
+
+
+def store_rows_that_cdc_refuses(clusters):
+    clusters.source("CREATE TABLE t (k int PRIMARY KEY, v blob)")
+    store(clusters, "INSERT INTO t (k, v) VALUES (1, ?) USING TIMESTAMP 1700000000000000", bytes(1_500_000))
+    clusters.source(f"INSERT INTO t (k, v) VALUES (2, 0x01); ALTER TABLE t WITH {CDC}")
+
+
+def test_cdc_begins_after_the_rows(clusters):
+    store_rows_that_cdc_refuses(clusters)
+    clusters.source("ALTER TABLE t WITH cdc = false; INSERT INTO t (k, v) VALUES (3, 0x01) USING TIMESTAMP 1700000000000000000")
+    clusters.source(f"ALTER TABLE t WITH {CDC}")
+    assert "3 rows equal" in clusters.copy()
+    assert_same_table(clusters)
+    assert logged(clusters) == 0
+    clusters.target("DELETE FROM t WHERE k = 2")
+    assert logged(clusters) > 0
+
+
+@pytest.mark.parametrize("end", [signal.SIGKILL, signal.SIGINT])
+def test_an_interrupted_copy_ends_with_the_options_of_the_source(clusters, tmp_path, end):
+    store_rows_that_cdc_refuses(clusters)
+    clusters.copy("--only", "schema")
+
+    def interrupt():
+        run.process.send_signal(end)
+        if end == signal.SIGINT:
+            run.expect("Adding the suspended")
+
+    with intercepted(clusters.addresses[1], before(is_write, interrupt)) as proxy:
+        run = clusters.spawn("copy", "--from", clusters.addresses[0], "--to", proxy, clusters.keyspace, "--jobs", "1")
+        run.end(1 if end == signal.SIGINT else -end)
+    described = clusters.sessions[1].execute("DESCRIBE TABLE t").one().create_statement
+    assert ("cdc = false" in described) == (end == signal.SIGKILL)
+    # The table has a row now, whether or not the interrupted write has arrived.
+    clusters.both("INSERT INTO t (k, v) VALUES (3, 0x01)")
+    assert "3 rows equal" in clusters.copy()
+    assert_same_table(clusters)
+    assert not (tmp_path / "messina-copy.json").exists()
+
+
+@pytest.mark.parametrize("mode", [(), RECONCILE], ids=["copy", "reconcile"])
+def test_the_feed_of_a_table_in_use_is_interrupted_only_if_asked(clusters, mode):
+    store_rows_that_cdc_refuses(clusters)
+    clusters.copy("--only", "schema")
+    clusters.both("INSERT INTO t (k, v) VALUES (3, 0x01)")
+    output = clusters.copy(*mode, status=1)
+    assert f"pass {CONSENT} to suspend CDC" in output and "suspending" not in output
+    assert "suspending the option cdc" in clusters.copy(*mode, CONSENT)
+    assert len(clusters.equal_rows()) == 3
+    assert_same_table(clusters)
+
+
+@pytest.mark.parametrize(
+    ("column", "value", "rule", "name"),
+    [
+        ("int", -1, "ALTER TABLE t ALTER v CHECK v > 0", "constraint"),
+        ("int", None, "ALTER TABLE t ALTER v CHECK NOT NULL", "constraint"),
+        ("vector<float, 2>", [0.0, 0.0], "CREATE INDEX \"Near\" ON t (v) USING 'sai'", "index"),
+        ("blob", bytes(1_200_000), "ALTER TABLE t WITH large_data_guardrails_enabled = true", "guardrails"),
+    ],
+    ids=["check", "not_null", "vector", "guardrail"],
+)
+def test_a_rule_that_is_newer_than_a_row_is_suspended(clusters, start, connect, column, value, rule, name):
+    clusters.source(f"CREATE TABLE t (k int PRIMARY KEY, v {column})")
+    store(clusters, "INSERT INTO t (k, v) VALUES (1, ?)", value)
+    clusters.source(rule)
+    with start(large_cell_fail_threshold_mb=1) as strict, connect(to := f"{strict.nodes[0].address}:{strict.port}") as new:
+        assert "1 row equal" in clusters.copy(to=to)
+        new.set_keyspace(clusters.keyspace)
+        new.execute("TRUNCATE t")
+        assert f"pass {CONSENT} to suspend the {name}" in clusters.copy(*RECONCILE, to=to, status=1)
+        assert "reconciled 1 row" in clusters.copy(*RECONCILE, CONSENT, to=to)
+        ours, theirs = ([row.create_statement for row in one.execute("DESCRIBE TABLE t")] for one in (clusters.sessions[0], new))
+        assert theirs == ours
+
+
+@pytest.mark.parametrize(
+    "derived",
+    [
+        "CREATE UNIQUE INDEX ON t (name)",
+        "CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE name IS NOT NULL AND k IS NOT NULL PRIMARY KEY (name, k)",
+    ],
+    ids=["unique", "view"],
+)
+def test_a_row_above_the_limits_of_a_transaction_is_copied(clusters, derived):
+    clusters.source(f"CREATE TABLE t (k int PRIMARY KEY, a blob, b blob, c blob, e set<int>, name text) {STRONG}; {derived}")
+    clusters.source("INSERT INTO t (k, name) VALUES (1, 'x')")
+    for column in "abc":
+        store(clusters, f"UPDATE t SET {column} = ? WHERE k = 1", bytes(400_000))
+    for first in range(0, 70_000, 10_000):
+        store(clusters, "UPDATE t SET e = e + ? WHERE k = 1", set(range(first, first + 10_000)))
+    assert "1 row equal" in clusters.copy()
+
+
+@pytest.mark.parametrize(("mode", "options"), [((), ""), ((), STRONG), (RECONCILE, "")], ids=["copy", "strong", "reconcile"])
+def test_a_row_above_the_size_of_a_mutation_is_written_in_pieces(clusters, mode, options):
+    clusters.both("CREATE TYPE pair (a blob, b blob)")
+    clusters.both(f"CREATE TABLE t (k int PRIMARY KEY, a blob, b blob, l list<blob>, m map<int, blob>, u pair) {options}")
+    # One write time makes the columns and their elements look like a single write.
+    at = "" if options else "USING TIMESTAMP 1700000000000000"
+    for k in (1, 2):
+        for column in ("a", "b", "u.a", "u.b"):
+            store(clusters, f"UPDATE t {at} SET {column} = ? WHERE k = {k}", bytes(1_100_000))
+        for n in range(4):
+            value = bytes([n]) * 600_000
+            store(clusters, f"UPDATE t {at} SET l = l + ?, m[?] = ? WHERE k = {k}", [value], n, value)
+    if mode:
+        clusters.target("INSERT INTO t (k) VALUES (2)")
+    clusters.copy(*mode)
+    assert "2 rows equal" in clusters.copy(*COMPARE)
+
+
+def test_many_rows_are_reconciled_with_few_requests(clusters):
+    clusters.both("CREATE TABLE t (k int PRIMARY KEY, v int, w int)")
+    count, requests = 1500, []
+    for session, first, at in zip(clusters.sessions, (0, count // 3), (2, 1), strict=True):
+        insert = session.prepare(f"INSERT INTO t (k, v, w) VALUES (?, {at}, {at}) USING TIMESTAMP {1_700_000_000_000_000 + at}")
+        for write in [session.execute_async(insert, [k]) for k in range(first, first + count * 2 // 3)]:
+            write.result()
+    assert f"reconciled {count} rows" in clusters.copy(*RECONCILE, hook=requests.append)
+    assert len(clusters.equal_rows()) == count * 2 // 3
+    assert sum(map(is_write, requests)) == count
+    assert sum(map(is_reread, requests)) < 4 * count
