@@ -42,7 +42,7 @@ def counted(value: bytes) -> bytes:
     return struct.pack(">I", len(value)) + value
 
 
-def load(node: Node, rows: int) -> None:
+def load(node: Node, rows: int, seed: int = 1) -> None:
     def request(opcode: int, bodies: Sequence[bytes]) -> bytes:
         """Sends all at once, and returns the last response."""
         frames = (HEADER.pack(4, 0, at, opcode, len(body)) + body for at, body in enumerate(bodies))
@@ -59,7 +59,7 @@ def load(node: Node, rows: int) -> None:
         values = (key.to_bytes(8), (key // 10).to_bytes(8), rng.randbytes(VALUE_BYTES))
         return statement + struct.pack(">HBH", ALL, HAS_VALUES, 3) + b"".join(map(counted, values))
 
-    rng = random.Random(1)
+    rng = random.Random(seed)
     peer = socket.create_connection((node.address, node.port), TIMEOUT_S)
     with peer, peer.makefile("rb") as stream:
         request(STARTUP, [b"\0\x01\0\x0bCQL_VERSION\0\x053.0.0"])
