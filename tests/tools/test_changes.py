@@ -166,7 +166,7 @@ def test_a_reader_outlives_its_contact_point_and_a_lost_quorum(spawn, start, con
 
 
 def test_mistakes_are_explained(changes, spawn, cql, tmp_path):
-    assert "KEYSPACE.TABLE" in spawn("changes", "t").end(2).text()
+    assert "KEYSPACE.TABLE" in spawn("changes", "a.b.c").end(2).text()
     cql("CREATE TABLE $t (k int PRIMARY KEY)")
     assert "WITH cdc = {'enabled': 'true'}" in changes().end(1).text()
     cql(f"ALTER TABLE $t WITH {CDC}")

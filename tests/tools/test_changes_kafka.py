@@ -151,3 +151,18 @@ def test_no_change_is_lost_when_the_broker_and_the_reader_are_killed(spawn, addr
     resumed.until(lambda: len({one.partition() for one in broker.records(table) if one.key() == b"{}"}) == PARTITIONS)
     session.execute(f"INSERT INTO {table} (k, c, v) VALUES ('large', 1, %s)", [random.Random(1).randbytes(200_000)])
     assert "max.message.bytes" in resumed.end(1).text()
+
+
+def test_each_table_of_a_keyspace_has_its_topic(spawn, address, session, broker, keyspace, table):
+    session.execute(f"CREATE TABLE {keyspace}.u (k int PRIMARY KEY) WITH cdc = {{'enabled': true, 'postimage': true}}")
+    session.execute(f"INSERT INTO {table} (k, c) VALUES ('a', 1)")
+    session.execute(f"INSERT INTO {keyspace}.u (k) VALUES (1)")
+    command = "changes", "--host", address, keyspace, *ALL, "--kafka", broker.plain, "--format", "debezium"
+    assert f"there is no topic {keyspace}.u" in spawn(*command).end(1).text()
+    assert "write {table} in --kafka-topic" in spawn(*command, "--kafka-topic", table).end(1).text()
+    topics = {name: f"{name}-of-{keyspace}" for name in "tu"}
+    for topic in topics.values():
+        broker.create(topic)
+    spawn(*command, "--kafka-topic", "{table}-of-{keyspace}").end()
+    for name, topic in topics.items():
+        assert {json.loads(record.value())["source"]["table"] for record in broker.records(topic)} == {name}

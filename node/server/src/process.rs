@@ -97,10 +97,11 @@ const SUBCOMMANDS: &[Subcommand] = &[
     },
     Subcommand {
         name: "changes",
-        summary: "Print the changes of a table, or send them to Kafka",
+        summary: "Print the changes of tables, or send them to Kafka",
         examples: &[
             "shop.orders",
             "shop.orders --snapshot --state orders.json --kafka kafka1:9092",
+            "shop --from 2027-03-01T14:04:00Z",
         ],
         command: cql_transfer::changes::command,
         run: |given| cql_transfer::changes::main(cql_environment::system(), given.arguments),

@@ -400,6 +400,7 @@ impl Shell {
         let copy = cql_transfer::copy(
             *environment,
             &session,
+            options,
             keyspace.as_deref(),
             self.settings.consistency,
             text,

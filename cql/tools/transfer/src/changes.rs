@@ -1,4 +1,4 @@
-//! `messina changes`: the changes of a table, as JSON lines or as the records of a Kafka topic.
+//! `messina changes`: the changes of a table or keyspace, as JSON lines or as the records of Kafka topics.
 //!
 //! Progress is saved only after the output has taken what precedes it, so a run may be killed at any moment.
 
@@ -8,8 +8,12 @@ pub mod fuzz;
 mod identity;
 mod json;
 mod kafka;
+mod keyspace;
 mod output;
 mod reader;
+mod start;
+mod state;
+mod verify;
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -18,11 +22,12 @@ use clap::ArgMatches;
 use cql_client::Environment;
 
 use crate::error::Error;
+use crate::masks::Masks;
 use crate::run::to_end;
 use crate::source::Cluster;
 use cli::Settings;
 pub use cli::command;
-use reader::Reader;
+use reader::Context;
 
 /// Runs `messina changes`. The first argument is the command's name.
 pub fn main(
@@ -50,7 +55,12 @@ async fn run(
         name: "cluster",
         consistency: settings.consistency,
         page_rows: settings.page_rows,
+        masks: Masks::new(&options, "cluster"),
     };
-    Reader::open(&cluster, &settings).await?.run().await?;
+    let context = Context::new(&cluster, &settings)?;
+    match &settings.table {
+        Some(name) => Box::pin(reader::follow(&context, name)).await?,
+        None => Box::pin(keyspace::follow(&context)).await?,
+    }
     Ok(ExitCode::SUCCESS)
 }

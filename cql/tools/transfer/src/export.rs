@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use cql_client::{Environment, offload};
+use cql_client::{Environment, offload, quote_identifier};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use parking_lot::Mutex;
 use scylla::client::session::Session;
@@ -16,6 +16,7 @@ use scylla::statement::Consistency;
 use tokio::sync::Semaphore;
 
 use crate::error::Error;
+use crate::masks::Masks;
 use crate::options::Options;
 use crate::progress::Progress;
 use crate::rate_file::RateFile;
@@ -37,6 +38,34 @@ struct Writer {
     rows: AtomicU64,
     started: Duration,
     rates: Mutex<RateFile>,
+}
+
+/// An export goes on with masks, as that of cqlsh does, but its summary says so.
+struct MaskWatch<'a> {
+    session: &'a Session,
+    masks: &'a Masks,
+    table: &'a Table,
+    columns: Vec<Column>,
+    notes: Mutex<Vec<String>>,
+}
+
+impl MaskWatch<'_> {
+    async fn check(&self, page: &QueryRowsResult) -> Result<(), Error> {
+        let read = (self.table, &*self.columns);
+        if page.rows_num() > 0
+            && let Some(masked) = Box::pin(self.masks.notice(self.session, read, page)).await?
+            && self.masks.accept(&masked)
+        {
+            let columns = joined(&masked.columns, ", ", |name| {
+                quote_identifier(name).to_string()
+            });
+            self.notes.lock().push(format!(
+                "{}; without UNMASK, the export has masks in place of the values of {columns}.",
+                masked.why
+            ));
+        }
+        Ok(())
+    }
 }
 
 impl Writer {
@@ -84,9 +113,10 @@ impl Writer {
 pub(crate) async fn run(
     environment: &'static dyn Environment,
     session: &Session,
+    masks: &Masks,
     consistency: Consistency,
     statement: &Statement,
-    options: Options,
+    mut options: Options,
     table: &Table,
 ) -> Result<Summary, Error> {
     let started = environment.monotonic();
@@ -125,6 +155,13 @@ pub(crate) async fn run(
         Progress::new(&table.quoted(), ranged.as_ref().map(|_| ranges))
             .every(options.report_interval)
     };
+    let watch = MaskWatch {
+        session,
+        masks,
+        table,
+        columns: columns.clone(),
+        notes: Mutex::default(),
+    };
     let encoder = Encoder::new(columns, &options);
     output.write(&encoder.header())?;
     let writer = Arc::new(Writer {
@@ -145,6 +182,7 @@ pub(crate) async fn run(
             // A table that fits one page takes one request, and stays in order.
             let mut first = Scan::new(session, ranged, Some(range), retry);
             if let Some(page) = first.page().await?.filter(|_| first.is_finished()) {
+                watch.check(&page).await?;
                 writer.write(page).await?;
                 Vec::new()
             } else {
@@ -155,20 +193,23 @@ pub(crate) async fn run(
             }
         }
     };
-    let exports = stream::iter(scans).map(|scan| export(scan, &writer, &progress));
+    let exports = stream::iter(scans).map(|scan| export(scan, &watch, &writer, &progress));
     let result = exports
         .buffer_unordered(options.requests)
         .try_collect::<()>()
         .await;
+    options.notes.extend(watch.notes.into_inner());
     writer.finish(result, options.notes)
 }
 
 async fn export(
     mut scan: Scan<'_>,
+    watch: &MaskWatch<'_>,
     writer: &Arc<Writer>,
     progress: &Progress,
 ) -> Result<(), Error> {
     while let Some(page) = scan.page().await? {
+        watch.check(&page).await?;
         writer.write(page).await?;
         progress.advance(
             scan.is_finished().into(),

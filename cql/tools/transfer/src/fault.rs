@@ -4,11 +4,11 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches};
-use cql_client::{Environment, describe_failure};
+use cql_client::Environment;
 use scylla::errors::ExecutionError;
 
 use crate::error::{Error, warn};
-use crate::request::WriteOutcome;
+use crate::request::ReadError;
 use crate::source::Cluster;
 
 /// A node may refuse a request only because it has not yet seen a schema change.
@@ -28,11 +28,7 @@ pub(crate) enum Fault {
 
 impl Fault {
     pub(crate) fn of(cluster: &Cluster, error: &ExecutionError) -> Self {
-        let described = cluster.blame(&describe_failure(error));
-        match WriteOutcome::of(error) {
-            WriteOutcome::Refused => Self::Permanent(described),
-            WriteOutcome::NotApplied | WriteOutcome::Unknown => Self::Transient(described),
-        }
+        cluster.blame_read(ReadError::of(error)).into()
     }
 
     pub(crate) fn permanent(error: impl Into<Error>) -> Self {
@@ -43,6 +39,16 @@ impl Fault {
         match self {
             Self::Altered => "the nodes do not agree on the table's definition".into(),
             Self::Transient(error) | Self::Permanent(error) => error,
+        }
+    }
+}
+
+impl From<ReadError> for Fault {
+    fn from(ReadError { error, is_refusal }: ReadError) -> Self {
+        if is_refusal {
+            Self::Permanent(error)
+        } else {
+            Self::Transient(error)
         }
     }
 }

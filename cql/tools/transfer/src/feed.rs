@@ -24,7 +24,7 @@ use position::Position;
 const TIMEOUT_SECONDS: u64 = 4;
 const ATTEMPTS: Retry = Retry(4);
 /// An eventually consistent feed stays 5 s behind a node's clock, and a write may be 2 s ahead of it.
-const EVENTUAL_LAG_MICROS: i64 = 7_000_000;
+pub(crate) const EVENTUAL_LAG_MICROS: i64 = 7_000_000;
 
 pub(crate) struct Feed<'a> {
     pub(crate) source: &'a Source<'a>,
@@ -85,8 +85,11 @@ impl Feed<'_> {
         );
         let layout = Layout::new(table, &columns).ok_or(Fault::Altered)?;
         let mut decoder = Decoder::new(&layout, after);
-        each_row(&page, |row| decoder.push(row))
-            .and_then(|()| decoder.finish())
-            .map_err(Fault::Permanent)
+        let decoded = each_row(&page, |row| decoder.push(row)).and_then(|()| decoder.finish());
+        // A masked key can also make a row unreadable.
+        if !decoded.as_ref().is_ok_and(|page| page.changes.is_empty()) {
+            self.source.check_masks(&page).await?;
+        }
+        decoded.map_err(Fault::Permanent)
     }
 }

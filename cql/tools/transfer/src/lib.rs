@@ -15,6 +15,7 @@ mod feed;
 pub mod fuzz;
 mod import;
 mod inline;
+mod masks;
 mod migrate;
 mod options;
 mod progress;
@@ -36,6 +37,7 @@ use scylla::statement::Consistency;
 
 pub use error::Error;
 pub use inline::{InlineRows, Lines};
+use masks::Masks;
 pub use migrate::{command, main};
 use options::Options;
 use statement::Statement;
@@ -44,14 +46,15 @@ use table::Table;
 
 /// Runs cqlsh's `COPY table [(columns)] FROM|TO 'file'|STDIN|STDOUT [WITH options]`.
 ///
-/// A progress bar is drawn if standard error is a terminal. `STDIN` is read up to a line `\.`,
-/// from `input` if the rows follow the statement in a script.
+/// `connection` is what the session was opened with. A progress bar is drawn if standard error is a terminal.
+/// `STDIN` is read up to a line `\.`, from `input` if the rows follow the statement in a script.
 ///
 /// # Errors
 /// Also if any row was rejected; the text then begins with the [`Summary`].
 pub async fn copy(
     environment: &'static dyn Environment,
     session: &Session,
+    connection: &cql_client::Options,
     keyspace: Option<&str>,
     consistency: Consistency,
     statement: &str,
@@ -77,6 +80,7 @@ pub async fn copy(
         export::run(
             environment,
             session,
+            &Masks::new(connection, "cluster"),
             consistency,
             &statement,
             options,

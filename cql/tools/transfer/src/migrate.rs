@@ -38,6 +38,7 @@ use scylla::statement::Consistency;
 
 use crate::error::{Error, counted, say};
 use crate::fault::{self, Fault};
+use crate::masks::Masks;
 use crate::run::to_end;
 use crate::source::{Cluster, Source};
 use crate::table::Table;
@@ -174,12 +175,16 @@ async fn connect(
     let level = LEVELS
         .iter()
         .find(|(name, _)| level.is_some_and(|l| l.eq_ignore_ascii_case(name)));
+    let name = if side == "from" { "source" } else { "target" };
     Ok(Cluster {
         environment,
         session,
-        name: if side == "from" { "source" } else { "target" },
+        name,
         consistency: level.expect("clap checks the level").1,
         page_rows: *matches.get_one("page-size").expect("it has a default"),
+        // A check reports masks by itself, and keeps no row.
+        masks: Masks::new(&options, name)
+            .accepting_all(matches.get_flag("allow-masked") || matches.get_flag("check")),
     })
 }
 
@@ -325,13 +330,7 @@ async fn run(
         max_overwrites: reconciles.then(|| matches.get_one("max-overwrites").copied().unwrap_or(0)),
     };
     if reconciles {
-        preconditions::check(
-            [&from, &to],
-            &tables,
-            copy.max_write_delay,
-            copy.masks.roles,
-        )
-        .await?;
+        preconditions::check([&from, &to], &tables, copy.max_write_delay).await?;
     }
     let Some(state) = &state else {
         return run_steps(copy, matches, &keyspaces, tables).await;

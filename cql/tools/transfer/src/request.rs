@@ -9,7 +9,7 @@ use cql_client::describe_failure;
 use cql_types::{CqlType, Partitioner, TupleIter};
 use scylla::client::session::Session;
 use scylla::cluster::ClusterState;
-use scylla::deserialize::row::ColumnIterator;
+use scylla::deserialize::row::{ColumnIterator, DeserializeRow};
 use scylla::errors::{
     DbError, ExecutionError, PrepareError, RequestAttemptError, SerializationError,
 };
@@ -24,6 +24,7 @@ use scylla::serialize::row::{RowSerializationContext, SerializeRow};
 use scylla::serialize::writers::RowWriter;
 use scylla::statement::batch::{Batch, BatchType};
 use scylla::statement::prepared::PreparedStatement;
+use scylla::statement::{Consistency, Statement};
 
 use crate::error::Error;
 use crate::value::cql_type;
@@ -223,6 +224,58 @@ impl WriteOutcome {
     }
 }
 
+/// Why a read has failed, for a caller that may begin again.
+#[derive(Debug, thiserror::Error)]
+#[error("{error}")]
+pub(crate) struct ReadError {
+    pub(crate) error: Error,
+    /// Whether it would fail again.
+    pub(crate) is_refusal: bool,
+}
+
+impl ReadError {
+    pub(crate) fn of(error: &ExecutionError) -> Self {
+        Self {
+            error: describe_failure(error).into(),
+            is_refusal: WriteOutcome::of(error) == WriteOutcome::Refused,
+        }
+    }
+}
+
+impl From<Error> for ReadError {
+    fn from(error: Error) -> Self {
+        Self {
+            error,
+            is_refusal: false,
+        }
+    }
+}
+
+impl From<ReadError> for Error {
+    fn from(failure: ReadError) -> Self {
+        failure.error
+    }
+}
+
+/// All rows of a query about the cluster.
+pub(crate) async fn select_all<R: for<'a> DeserializeRow<'a, 'a>>(
+    session: &Session,
+    mut statement: Statement,
+    values: impl SerializeRow + Copy,
+    retry: Retry,
+) -> Result<Vec<R>, ReadError> {
+    statement.set_consistency(Consistency::One);
+    let read = || session.query_unpaged(statement.clone(), values);
+    let result = retry.run(read).await.map_err(|e| ReadError::of(&e))?;
+    let result = result.into_rows_result().map_err(malformed)?;
+    let rows = result.rows().map_err(malformed)?;
+    rows.collect::<Result<_, _>>().map_err(malformed)
+}
+
+fn malformed(error: impl std::error::Error) -> ReadError {
+    Error::from(error.to_string()).into()
+}
+
 /// Successive retries wait so many milliseconds apart. A prime, so that all delays occur.
 const JITTER_STEP: u64 = 1_237;
 static RETRIES: AtomicU64 = AtomicU64::new(0);
@@ -328,7 +381,7 @@ impl<'a> Scan<'a> {
         self.next.is_none()
     }
 
-    pub(crate) async fn page(&mut self) -> Result<Option<QueryRowsResult>, Error> {
+    pub(crate) async fn page(&mut self) -> Result<Option<QueryRowsResult>, ReadError> {
         let Some(state) = self.next.take() else {
             return Ok(None);
         };
@@ -348,13 +401,13 @@ impl<'a> Scan<'a> {
                         self.statement.set_page_size(rows / 2);
                     }
                 }
-                Err(error) => return Err(describe_failure(&error).into()),
+                Err(error) => return Err(ReadError::of(&error)),
             }
         };
         if let ControlFlow::Continue(state) = state.into_paging_control_flow() {
             self.next = Some(state);
         }
-        Ok(Some(result.into_rows_result().map_err(|e| e.to_string())?))
+        Ok(Some(result.into_rows_result().map_err(malformed)?))
     }
 }
 
@@ -381,7 +434,6 @@ pub(crate) fn each_row(
 #[cfg(test)]
 mod tests {
     use scylla::frame::frame_errors::{ColumnSpecParseError, CustomTypeParseError};
-    use scylla::statement::Consistency;
 
     use super::*;
 

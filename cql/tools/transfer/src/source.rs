@@ -16,9 +16,10 @@ use scylla::statement::{Consistency, Statement};
 use scylla::value::CqlValue;
 
 use crate::error::Error;
+use crate::masks::{Masked, Masks};
 use crate::request::{
-    Bound, Retry, Scan, TokenRange, WriteOutcome, binds_tokens, each_row, prepare, push_value,
-    token,
+    Bound, ReadError, Retry, Scan, TokenRange, WriteOutcome, binds_tokens, each_row, prepare,
+    push_value, select_all, token,
 };
 use crate::table::{Column, Kind, Table, is_list, joined};
 use crate::value::cql_type;
@@ -32,11 +33,25 @@ pub(crate) struct Cluster {
     pub(crate) name: &'static str,
     pub(crate) consistency: Consistency,
     pub(crate) page_rows: i32,
+    pub(crate) masks: Masks,
 }
 
 impl Cluster {
     pub(crate) fn blame(&self, error: &impl std::fmt::Display) -> Error {
         format!("on the {}: {error}", self.name).into()
+    }
+
+    pub(crate) fn blame_read(&self, failure: ReadError) -> ReadError {
+        ReadError {
+            error: self.blame(&failure.error),
+            ..failure
+        }
+    }
+
+    /// Returns `None` only if the role is known to read the values of a table.
+    pub(crate) async fn masked(&self, keyspace: &str, name: &str) -> Result<Option<Masked>, Error> {
+        let found = Box::pin(self.masks.find(&self.session, (keyspace, name))).await;
+        found.map_err(|error| self.blame(&error))
     }
 
     pub(crate) async fn prepare(&self, text: &str) -> Result<PreparedStatement, Error> {
@@ -133,17 +148,11 @@ impl Cluster {
 
     async fn rows<R: for<'a> DeserializeRow<'a, 'a>>(
         &self,
-        mut statement: Statement,
+        statement: Statement,
         values: impl SerializeRow + Copy,
     ) -> Result<Vec<R>, Error> {
-        statement.set_consistency(Consistency::One);
-        let result = Retry::default()
-            .run(|| self.session.query_unpaged(statement.clone(), values))
-            .await;
-        let result = result.map_err(|error| self.blame(&describe_failure(&error)))?;
-        let result = result.into_rows_result().map_err(|e| self.blame(&e))?;
-        let rows = result.rows().map_err(|e| self.blame(&e))?;
-        rows.collect::<Result<_, _>>().map_err(|e| self.blame(&e))
+        let rows = select_all(&self.session, statement, values, Retry::default()).await;
+        rows.map_err(|error| self.blame(&error))
     }
 }
 
@@ -349,8 +358,29 @@ impl<'a> Source<'a> {
         Ok(true)
     }
 
+    /// Fails if a page of the table or of its feed may hold masks that the command has not accepted.
+    pub(crate) async fn check_masks(&self, page: &QueryRowsResult) -> Result<(), Error> {
+        if page.rows_num() == 0 {
+            return Ok(());
+        }
+        let (cluster, read) = (self.cluster, (&self.table, &*self.table.columns));
+        match Box::pin(cluster.masks.notice(&cluster.session, read, page)).await {
+            Ok(None) => Ok(()),
+            Ok(Some(Masked { why, .. })) => Err(format!(
+                "{why}, which was not so when the reading began; grant UNMASK to read the values"
+            )
+            .into()),
+            Err(error) => Err(cluster.blame(&error)),
+        }
+    }
+
     /// This cluster's row with the same key.
     pub(crate) async fn find(&self, row: &Row) -> Result<Option<Row>, Error> {
+        Ok(self.read(row).await?)
+    }
+
+    /// As [`Source::find`], for a caller that begins again unless the read was refused.
+    pub(crate) async fn read(&self, row: &Row) -> Result<Option<Row>, ReadError> {
         let (statement, mut key) = (
             if row.is_static {
                 &self.statics
@@ -366,10 +396,11 @@ impl<'a> Source<'a> {
                 .execute_unpaged(statement, Bound(&key, None))
         };
         let result = Retry::default().run(read).await;
-        let result = result.map_err(|error| self.cluster.blame(&describe_failure(&error)))?;
+        let result = result.map_err(|error| self.cluster.blame_read(ReadError::of(&error)))?;
         let page = result
             .into_rows_result()
             .map_err(|e| self.cluster.blame(&e))?;
+        self.check_masks(&page).await?;
         let rows = self.rows(&page, &mut Vec::new())?;
         Ok(rows
             .into_iter()
@@ -502,13 +533,17 @@ pub(crate) struct Rows<'a> {
 
 impl Rows<'_> {
     pub(crate) async fn page(&mut self) -> Result<Option<Vec<Row>>, Error> {
-        let page = self
-            .scan
-            .page()
-            .await
-            .map_err(|e| self.source.cluster.blame(&e))?;
-        page.map(|page| self.source.rows(&page, &mut self.partition))
-            .transpose()
+        Ok(self.read().await?)
+    }
+
+    /// As [`Rows::page`], for a caller that begins again unless the read was refused.
+    pub(crate) async fn read(&mut self) -> Result<Option<Vec<Row>>, ReadError> {
+        let (source, page) = (self.source, self.scan.page().await);
+        let Some(page) = page.map_err(|error| source.cluster.blame_read(error))? else {
+            return Ok(None);
+        };
+        source.check_masks(&page).await?;
+        Ok(Some(source.rows(&page, &mut self.partition)?))
     }
 
     pub(crate) async fn next(&mut self) -> Result<Option<Row>, Error> {

@@ -29,12 +29,13 @@ impl Statement {
     }
 }
 
-/// The parts of `keyspace.table`.
-pub(crate) fn qualified_name(text: &str) -> Result<(String, String), &'static str> {
+/// The parts of `keyspace.table`, or a single name.
+pub(crate) fn qualified_name(text: &str) -> Result<(String, Option<String>), &'static str> {
     let mut scanner = Scanner(text);
-    match (scanner.name(), scanner.mark('.'), scanner.name(), scanner.0) {
-        (Ok(keyspace), true, Ok(table), "") => Ok((keyspace, table)),
-        _ => Err("write KEYSPACE.TABLE"),
+    let (first, second) = (scanner.name(), scanner.mark('.').then(|| scanner.name()));
+    match (first, second.transpose(), scanner.0) {
+        (Ok(first), Ok(second), "") => Ok((first, second)),
+        _ => Err("write KEYSPACE.TABLE or KEYSPACE"),
     }
 }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use cql_client::{Address, KafkaOptions, Options, SaslMechanism};
+use jiff::Timestamp;
 use scylla::statement::Consistency;
 
 use crate::error::Error;
@@ -31,6 +32,8 @@ const MECHANISMS: [(&str, SaslMechanism); 3] = [
     ("PLAIN", SaslMechanism::Plain),
 ];
 const KAFKA_PORT: u16 = 9092;
+/// What stands for the name of a table in that of a topic, which can have no braces.
+const TABLE: &str = "{table}";
 
 fn flag(name: &'static str, value: &'static str, help: &'static str) -> Arg {
     Arg::new(name).long(name).value_name(value).help(help)
@@ -59,15 +62,25 @@ fn chosen<T: Copy>(matches: &ArgMatches, id: &str, choices: &[(&str, T)]) -> T {
     choice.expect("clap checks it").1
 }
 
-fn start(text: &str) -> Result<Option<Position>, &'static str> {
-    match text {
-        "now" => Ok(None),
-        "start" => Ok(Some(Position::default())),
-        _ => text
-            .to_owned()
-            .try_into()
-            .map(Some)
-            .map_err(|_| "write now, start, or the position of a line"),
+/// Where the first run begins.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Start {
+    Now,
+    After(Position),
+    /// In microseconds.
+    Time(i64),
+}
+
+fn start(text: &str) -> Result<Start, &'static str> {
+    // The offset of a time may follow a space, as in `messina restore --at`.
+    let time = text.replace(" +", "+").replace(" -", "-").parse();
+    match (text, time.map(Timestamp::as_microsecond)) {
+        ("now", _) => Ok(Start::Now),
+        ("start", _) => Ok(Start::After(Position::default())),
+        (_, Ok(micros)) => Ok(Start::Time(micros)),
+        _ => text.to_owned().try_into().map(Start::After).map_err(|_| {
+            "write now, start, the position of a line, or a time with its zone, as in 2027-03-01T14:04:00Z"
+        }),
     }
 }
 
@@ -75,15 +88,23 @@ fn start(text: &str) -> Result<Option<Position>, &'static str> {
 #[must_use]
 pub fn command() -> Command {
     let table = Arg::new("table")
-        .value_name("KEYSPACE.TABLE")
+        .value_name("KEYSPACE[.TABLE]")
         .required(true)
         .value_parser(qualified_name);
     Command::new("changes")
         .bin_name("messina changes")
-        .about("Print the changes of a table as JSON lines, or send them to Kafka")
+        .about("Print the changes of a table or keyspace as JSON lines, or send them to Kafka")
         .after_help("Exit status: 0 once caught up, 1 on a failure or a gap, 2 on a usage error.")
         .args([
-            table.help("A table with CDC enabled"),
+            table.help("A table with CDC enabled, or a keyspace for all such tables"),
+            flag(
+                "exclude",
+                "TABLES",
+                "Tables of the keyspace to leave out, between commas",
+            )
+            .action(ArgAction::Append)
+            .value_delimiter(',')
+            .value_parser(qualified_name),
             flag(
                 "state",
                 "FILE",
@@ -93,11 +114,11 @@ pub fn command() -> Command {
             flag(
                 "from",
                 "WHERE",
-                "Begin at now, at the start of the log, or after a position",
+                "Begin at now, at the start of the log, at a time, or after a position",
             )
             .value_parser(start)
             .default_value("now"),
-            switch("snapshot", "Begin with all rows of the table").conflicts_with("from"),
+            switch("snapshot", "Begin with all rows of each table").conflicts_with("from"),
             switch("until-caught-up", "Exit after the changes made so far"),
             one_of(flag("format", "FORMAT", "The shape of a change"), &FORMATS),
             switch(
@@ -123,7 +144,7 @@ fn kafka_args() -> impl Iterator<Item = Arg> {
         flag(
             "kafka-topic",
             "NAME",
-            "A topic that exists [default: KEYSPACE.TABLE]",
+            "A topic that exists [default: {keyspace}.{table}]",
         ),
         one_of(
             flag("kafka-sasl", "MECHANISM", "How to log in"),
@@ -145,10 +166,11 @@ fn kafka_args() -> impl Iterator<Item = Arg> {
 
 pub(super) struct Settings {
     pub(super) keyspace: String,
-    pub(super) table: String,
+    /// `None` for all tables of the keyspace.
+    pub(super) table: Option<String>,
+    pub(super) excluded: Vec<String>,
     pub(super) state: Option<PathBuf>,
-    /// `None` is now.
-    pub(super) from: Option<Position>,
+    pub(super) from: Start,
     pub(super) has_snapshot: bool,
     pub(super) has_heartbeats: bool,
     pub(super) ends_when_caught_up: bool,
@@ -156,12 +178,13 @@ pub(super) struct Settings {
     pub(super) consistency: Consistency,
     pub(super) page_rows: i32,
     pub(super) retry_timeout: Duration,
-    pub(super) kafka: Option<KafkaOptions>,
+    /// Its topic may hold [`TABLE`].
+    kafka: Option<KafkaOptions>,
 }
 
 impl Settings {
     pub(super) fn new(matches: &ArgMatches) -> Result<Self, Error> {
-        let (keyspace, table): (String, String) =
+        let (keyspace, table): (String, Option<String>) =
             matches.get_one("table").cloned().expect("it is required");
         let (format, has_heartbeats) = (
             chosen(matches, "format", &FORMATS),
@@ -170,12 +193,26 @@ impl Settings {
         if has_heartbeats && format != Format::Json {
             return Err("--heartbeats needs --format json".into());
         }
+        let from: &Start = matches.get_one("from").expect("it has a default");
+        if table.is_none() && matches!(from, Start::After(position) if !position.0.is_empty()) {
+            return Err("a position belongs to one table; for a keyspace, give --from a time, or use --state".into());
+        }
+        let mut kafka = kafka(matches, format!("{keyspace}.{TABLE}"))?;
+        if let Some(KafkaOptions { topic, .. }) = &mut kafka {
+            *topic = topic.replace("{keyspace}", &keyspace);
+            if let Some(table) = &table {
+                *topic = topic.replace(TABLE, table);
+            } else if format == Format::Debezium && !topic.contains(TABLE) {
+                return Err(format!("the keys of different tables would replace each other in one topic; write {TABLE} in --kafka-topic").into());
+            }
+        }
         Ok(Self {
-            kafka: kafka(matches, format!("{keyspace}.{table}"))?,
+            kafka,
+            excluded: excluded(matches, &keyspace, table.is_some())?,
             keyspace,
             table,
             state: matches.get_one("state").cloned(),
-            from: matches.get_one("from").cloned().expect("it has a default"),
+            from: from.clone(),
             has_snapshot: matches.get_flag("snapshot"),
             has_heartbeats,
             ends_when_caught_up: matches.get_flag("until-caught-up"),
@@ -185,6 +222,26 @@ impl Settings {
             retry_timeout: fault::retry_timeout_of(matches),
         })
     }
+
+    /// How to reach the topic of a table, unless changes are printed.
+    pub(super) fn kafka_of(&self, table: &str) -> Option<KafkaOptions> {
+        let mut options = self.kafka.clone()?;
+        options.topic = options.topic.replace(TABLE, table);
+        Some(options)
+    }
+}
+
+fn excluded(matches: &ArgMatches, keyspace: &str, has_table: bool) -> Result<Vec<String>, Error> {
+    let names = matches.get_many::<(String, Option<String>)>("exclude");
+    let names = names.into_iter().flatten().map(|name| match name {
+        _ if has_table => Err("--exclude needs a keyspace in place of a table".into()),
+        (table, None) => Ok(table.clone()),
+        (own, Some(table)) if own == keyspace => Ok(table.clone()),
+        (own, Some(table)) => {
+            Err(format!("--exclude {own}.{table} is not in the keyspace {keyspace}").into())
+        }
+    });
+    names.collect()
 }
 
 fn kafka(matches: &ArgMatches, default_topic: String) -> Result<Option<KafkaOptions>, Error> {

@@ -1,20 +1,32 @@
 //! A change in Debezium's envelope, as Kafka Connect writes it in JSON without schemas.
 
 use super::json::{self, Object};
-use crate::error::Error;
 use crate::feed::change::{Change, Image, Operation};
 use crate::table::Table;
 
-const NO_POSTIMAGE: &str = "a change was logged without the post-image that --format debezium needs; \
-    wait ten seconds after enabling 'postimage', and begin again with --snapshot";
+pub(super) const WEAK_WRITES: &str = "the feed may miss a write that was not acknowledged at QUORUM, \
+    and the last envelope of its key is then not the row's state.";
+pub(super) const EXPIRY: &str =
+    "values that expire by their TTL get no envelope, so the last one of their key keeps them.";
+
+/// Why a change leaves keys whose last envelope is not the state of their row, if it does.
+pub(super) const fn exception(change: &Change) -> Option<&'static str> {
+    match change.operation {
+        Operation::DeleteRange(_) | Operation::DeletePartition => Some(
+            "the deletion of a range or partition has one envelope, so the last ones of its rows keep them.",
+        ),
+        Operation::Truncate => {
+            Some("a truncation has one envelope, so the last ones of the rows keep them.")
+        }
+        _ if change.ttl.is_some() => Some(EXPIRY),
+        _ => None,
+    }
+}
 
 /// `now` is in microseconds.
-pub(super) fn envelope(table: &Table, change: &Change, now: i64) -> Result<String, Error> {
+pub(super) fn envelope(table: &Table, change: &Change, now: i64) -> String {
     let (only_key, before) = (Image::new(), change.before.as_ref());
     let (op, before) = match change.operation {
-        Operation::Insert | Operation::Update if change.after.is_none() => {
-            return Err(NO_POSTIMAGE.into());
-        }
         // Debezium's own codes would make a consumer take these for one row.
         Operation::DeleteRange(_) | Operation::DeletePartition => {
             (json::operation(change), Some(&only_key))
@@ -32,7 +44,7 @@ pub(super) fn envelope(table: &Table, change: &Change, now: i64) -> Result<Strin
         out.raw("ts_ms", Some(micros.div_euclid(1_000)));
         out.raw("ts_us", Some(micros));
     };
-    Ok(Object::build(|out| {
+    Object::build(|out| {
         out.raw("before", json::row(table, change, before));
         out.raw("after", json::row(table, change, change.after.as_ref()));
         out.object("source", |out| {
@@ -50,5 +62,5 @@ pub(super) fn envelope(table: &Table, change: &Change, now: i64) -> Result<Strin
         });
         out.text("op", op);
         times(out, now);
-    }))
+    })
 }

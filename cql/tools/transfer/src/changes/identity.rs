@@ -1,31 +1,47 @@
 //! Which table a reader follows. That goes by its ID, because it may be renamed, and another table may take its name.
 
+use cql_types::Uuid;
 use scylla::value::CqlValue;
 
 use crate::error::Error;
-use crate::source::Cluster;
+use crate::source::{Cluster, Extensions};
 
-/// The names and IDs of the tables of a keyspace.
-pub(super) struct Tables(Vec<(String, [u8; 16])>);
+/// How the comment of a table ends while it is being restored.
+const RESTORING: &str = "[restoring from a backup]";
+
+/// A table as the schema lists it.
+pub(super) struct Listed {
+    pub(super) id: Uuid,
+    pub(super) name: String,
+    pub(super) has_cdc: bool,
+    pub(super) is_restoring: bool,
+}
+
+/// The tables of a keyspace.
+pub(super) struct Tables(pub(super) Vec<Listed>);
 
 impl Tables {
     pub(super) async fn load(cluster: &Cluster, keyspace: &str) -> Result<Self, Error> {
-        let query = "SELECT table_name, id FROM system_schema.tables WHERE keyspace_name = ?";
-        let rows: Vec<(String, CqlValue)> = cluster.query(query, (keyspace,)).await?;
-        let tables = rows.into_iter();
-        let tables = tables.filter_map(|(name, id)| Some((name, id.as_uuid()?.into_bytes())));
+        let query = "SELECT table_name, id, comment, extensions FROM system_schema.tables WHERE keyspace_name = ?";
+        let rows: Vec<(String, CqlValue, Option<String>, Option<Extensions>)> =
+            cluster.query(query, (keyspace,)).await?;
+        let tables = rows.into_iter().filter_map(|(name, id, comment, all)| {
+            Some(Listed {
+                id: Uuid::from_bytes(id.as_uuid()?.into_bytes()),
+                name,
+                has_cdc: all.is_some_and(|all| all.contains_key("cdc")),
+                is_restoring: comment.is_some_and(|text| text.ends_with(RESTORING)),
+            })
+        });
         Ok(Self(tables.collect()))
     }
 
-    pub(super) fn id_of(&self, name: &str) -> Option<[u8; 16]> {
-        let mut tables = self.0.iter();
-        tables.find(|(own, _)| own == name).map(|(_, id)| *id)
+    pub(super) fn named(&self, name: &str) -> Option<&Listed> {
+        self.0.iter().find(|table| table.name == name)
     }
 
-    pub(super) fn name_of(&self, id: &[u8]) -> Option<&str> {
-        let mut tables = self.0.iter();
-        let (name, _) = tables.find(|(_, own)| own == id)?;
-        Some(name)
+    pub(super) fn with_id(&self, id: &[u8]) -> Option<&Listed> {
+        self.0.iter().find(|table| table.id.as_bytes() == id)
     }
 }
 
@@ -33,10 +49,10 @@ impl Tables {
 pub(super) async fn has_name(
     cluster: &Cluster,
     (keyspace, name): (&str, &str),
-    id: [u8; 16],
+    id: Uuid,
 ) -> Result<bool, Error> {
     let query = "SELECT id FROM system_schema.tables WHERE keyspace_name = ? AND table_name = ?";
     let rows: Vec<(CqlValue,)> = cluster.query(query, (keyspace, name)).await?;
     let found = rows.first().and_then(|(id,)| id.as_uuid());
-    Ok(found.is_some_and(|found| found.into_bytes() == id))
+    Ok(found.is_some_and(|found| found.as_bytes() == id.as_bytes()))
 }

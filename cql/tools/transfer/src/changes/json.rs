@@ -81,9 +81,14 @@ pub(super) fn line(table: &Table, change: &Change) -> String {
     })
 }
 
-pub(super) fn heartbeat(position: &Position) -> String {
+/// It names its table if the command follows several.
+pub(super) fn heartbeat(table: Option<&Table>, position: &Position) -> String {
     Object::build(|out| {
         out.text("operation", "heartbeat");
+        if let Some(table) = table {
+            out.text("keyspace", &*table.keyspace);
+            out.text("table", &*table.name);
+        }
         out.text("position", &*position.to_string());
     })
 }

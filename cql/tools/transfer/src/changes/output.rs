@@ -1,5 +1,6 @@
 //! Where changes go: standard output, or a topic.
 
+use std::cell::OnceCell;
 use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsFd;
@@ -8,35 +9,74 @@ use cql_client::{Environment, KafkaError, KafkaOptions, KafkaRecord, KafkaTopic}
 
 use super::cli::{Format, Settings};
 use super::{debezium, json, kafka};
-use crate::error::Error;
+use crate::error::{Error, warn};
 use crate::fault::Fault;
 use crate::feed::change::{Change, Operation};
 use crate::table::Table;
 
+/// Standard output, which the readers of all tables share.
+pub(super) struct Printer {
+    syncs: bool,
+    /// A write that failed may have left half a line, so nothing may follow it.
+    failure: OnceCell<Error>,
+}
+
+impl Printer {
+    pub(super) const fn new(settings: &Settings) -> Self {
+        Self {
+            syncs: settings.state.is_some(),
+            failure: OnceCell::new(),
+        }
+    }
+
+    pub(super) fn print(&self, lines: String) -> Result<(), Fault> {
+        if self.failure.get().is_none()
+            && let Err(error) = print(&(lines + "\n"), self.syncs)
+        {
+            self.failure
+                .get_or_init(|| format!("cannot write the output: {error}").into());
+        }
+        let failure = self.failure.get().cloned();
+        failure.map(Fault::Permanent).map_or(Ok(()), Err)
+    }
+}
+
+/// The output of one table.
 pub(super) struct Output<'a> {
     environment: &'static dyn Environment,
     settings: &'a Settings,
-    /// `None` after a failure, since partitions may have other leaders then.
-    topic: Option<Box<dyn KafkaTopic>>,
-    /// A write that failed may have left half a line, so nothing may follow it.
-    failure: Option<Error>,
+    printer: &'a Printer,
+    /// With its name. `None` after a failure, since partitions may have other leaders then.
+    topic: Option<(String, Box<dyn KafkaTopic>)>,
+    warnings: Vec<&'static str>,
 }
 
 impl<'a> Output<'a> {
     pub(super) async fn open(
         environment: &'static dyn Environment,
         settings: &'a Settings,
+        printer: &'a Printer,
+        table: &str,
     ) -> Result<Self, Fault> {
         let mut output = Self {
             environment,
             settings,
+            printer,
             topic: None,
-            failure: None,
+            warnings: Vec::new(),
         };
-        if let Some(options) = &settings.kafka {
+        if let Some(options) = settings.kafka_of(table) {
             output.send(options, Vec::new()).await?;
         }
         Ok(output)
+    }
+
+    /// Tells of an exception to what Debezium's envelopes promise.
+    pub(super) fn warn_once(&mut self, table: &Table, exception: &'static str) {
+        if self.settings.format == Format::Debezium && !self.warnings.contains(&exception) {
+            self.warnings.push(exception);
+            warn(&format!("warning: {}: {exception}", table.quoted()));
+        }
     }
 
     /// Returns when the changes would survive the end of this process.
@@ -44,14 +84,16 @@ impl<'a> Output<'a> {
         if changes.is_empty() {
             return Ok(());
         }
+        for exception in changes.iter().filter_map(debezium::exception) {
+            self.warn_once(table, exception);
+        }
         let now = self.environment.wall_micros();
-        let lines = changes.iter().map(|change| match self.settings.format {
-            Format::Json => Ok(json::line(table, change)),
+        let lines = Vec::from_iter(changes.iter().map(|change| match self.settings.format {
+            Format::Json => json::line(table, change),
             Format::Debezium => debezium::envelope(table, change, now),
-        });
-        let lines: Vec<String> = lines.collect::<Result<_, _>>().map_err(Fault::Permanent)?;
-        let Some(options) = &self.settings.kafka else {
-            return self.print(lines.join("\n"));
+        }));
+        let Some(options) = self.settings.kafka_of(&table.name) else {
+            return self.printer.print(lines.join("\n"));
         };
         let (mut records, is_debezium) = (Vec::new(), self.settings.format == Format::Debezium);
         let key_len = if is_debezium {
@@ -75,29 +117,21 @@ impl<'a> Output<'a> {
         self.send(options, records).await
     }
 
-    pub(super) fn print(&mut self, lines: String) -> Result<(), Fault> {
-        if self.failure.is_none()
-            && let Err(error) = print(&(lines + "\n"), self.settings.state.is_some())
-        {
-            self.failure = Some(format!("cannot write the output: {error}").into());
-        }
-        self.failure
-            .clone()
-            .map(Fault::Permanent)
-            .map_or(Ok(()), Err)
-    }
-
     async fn send(
         &mut self,
-        options: &KafkaOptions,
+        options: KafkaOptions,
         records: Vec<kafka::Routed>,
     ) -> Result<(), Fault> {
         let topic = match self.topic.take() {
-            Some(topic) => topic,
-            None => self.environment.kafka_topic(options).await.map_err(fault)?,
+            Some((name, topic)) if name == options.topic => topic,
+            _ => self
+                .environment
+                .kafka_topic(&options)
+                .await
+                .map_err(fault)?,
         };
         kafka::send(&*topic, records).await.map_err(fault)?;
-        self.topic = Some(topic);
+        self.topic = Some((options.topic, topic));
         Ok(())
     }
 }

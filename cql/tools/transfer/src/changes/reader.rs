@@ -1,209 +1,278 @@
 //! Scans a table and then follows its feed. After a fault it begins again from its last progress.
 
+use cql_client::{quote_identifier, quote_table};
+use cql_types::Uuid;
 use futures_util::future::{OptionFuture, join};
 use futures_util::{StreamExt, stream};
-use serde::{Deserialize, Serialize};
+use tokio::sync::Semaphore;
 
 use super::cli::{Format, Settings};
 use super::identity::{Tables, has_name};
-use super::json;
-use super::output::Output;
+use super::output::{Output, Printer};
+use super::state::{Saved, State};
+use super::verify::{self, Verifier, scanned};
+use super::{debezium, json, start};
 use crate::error::{Error, warn};
 use crate::fault::{Backoff, Fault};
 use crate::feed::Feed;
 use crate::feed::change::{Change, Page};
 use crate::feed::option::CdcOption;
-use crate::feed::position::Position;
-use crate::request::{RING, TokenRange, split};
-use crate::source::{Cluster, Row, Rows, Source, assembled};
-use crate::state_file::StateFile;
-use crate::table::{Kind, Table};
+use crate::request::{RING, ReadError, split};
+use crate::source::{Cluster, Row, Rows, Source};
+use crate::table::{Table, joined};
 
 /// The token ranges of a snapshot, which are all read at once.
 const SNAPSHOT_RANGES: usize = 8;
+/// The tables of a keyspace that are scanned at once.
+const SNAPSHOTS: usize = 2;
 
-/// The contents of the state file.
-#[derive(Serialize, Deserialize)]
-struct Saved {
-    table: String,
-    position: Position,
-    /// What is left to scan.
-    snapshot: Vec<TokenRange>,
+/// What the readers of one command share.
+pub(super) struct Context<'a> {
+    pub(super) cluster: &'a Cluster,
+    pub(super) settings: &'a Settings,
+    pub(super) state: State,
+    printer: Printer,
+    snapshots: Semaphore,
+}
+
+impl<'a> Context<'a> {
+    pub(super) fn new(cluster: &'a Cluster, settings: &'a Settings) -> Result<Self, Error> {
+        Ok(Self {
+            cluster,
+            settings,
+            state: State::open(settings)?,
+            printer: Printer::new(settings),
+            snapshots: Semaphore::new(SNAPSHOTS),
+        })
+    }
+
+    /// `scans` is whether a snapshot will be read.
+    async fn load(&self, name: &str, scans: bool) -> Result<Source<'a>, Fault> {
+        let (cluster, keyspace) = (self.cluster, &self.settings.keyspace);
+        // Unlike loading, this tells a table that is gone from a node that is down.
+        let select = format!("SELECT * FROM {}", quote_table(keyspace, name));
+        cluster
+            .session
+            .prepare(select)
+            .await
+            .map_err(|error| Fault::of(cluster, &error.into()))?;
+        let table = Table::load(&cluster.session, keyspace, name).await?;
+        let needed = (self.settings.format == Format::Debezium).then_some(("postimage", "true"));
+        CdcOption::load(cluster, &table)
+            .await?
+            .require(&table, needed)
+            .map_err(Fault::Permanent)?;
+        self.check_masks(&table, scans).await?;
+        Ok(Source::new(cluster, table).await?.read_only())
+    }
+
+    /// A role without `UNMASK` may be meant to publish masks, so only the work that needs the keys is refused.
+    async fn check_masks(&self, table: &Table, scans: bool) -> Result<(), Fault> {
+        let Some(masked) = self.cluster.masked(&table.keyspace, &table.name).await? else {
+            return Ok(());
+        };
+        let covers = |len| (table.columns.iter().take(len)).any(|column| masked.covers(column));
+        let (why, covers_key) = (&masked.why, covers(table.key_len()));
+        let refused = match self.settings.format {
+            Format::Debezium if covers_key => Some("--format debezium"),
+            _ if scans && covers(table.partition_len()) => Some("--snapshot"),
+            Format::Debezium | Format::Json => None,
+        };
+        if let Some(flag) = refused {
+            return Err(Fault::permanent(format!(
+                "{why}, but {flag} needs the values of the key; log in with a role that has UNMASK"
+            )));
+        }
+        if self.cluster.masks.accept(&masked) {
+            let columns = joined(&masked.columns, ", ", |name| {
+                quote_identifier(name).to_string()
+            });
+            let keys = if covers_key {
+                ", and different rows can have the same key"
+            } else {
+                ""
+            };
+            warn(&format!(
+                "warning: {why}, so the changes have masks in place of the values of {columns}{keys}."
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Where the reader of a table begins.
+pub(super) enum Beginning {
+    Saved(Saved),
+    /// As the command line says.
+    First,
+    /// With the log of a table that has appeared in the keyspace since the first run began.
+    New,
 }
 
 pub(super) struct Reader<'a> {
-    cluster: &'a Cluster,
-    settings: &'a Settings,
+    context: &'a Context<'a>,
     output: Output<'a>,
-    file: Option<StateFile>,
     saved: Saved,
     /// The ID of the table, and the name that it had last.
-    id: [u8; 16],
+    id: Uuid,
     name: String,
     backoff: Backoff,
     /// The time up to which it reads, once the snapshot is done.
     end: Option<i64>,
 }
 
-async fn load<'a>(
-    cluster: &'a Cluster,
-    settings: &Settings,
-    name: &str,
-) -> Result<Source<'a>, Fault> {
-    // Unlike loading, this tells a table that is gone from a node that is down.
-    let select = format!(
-        "SELECT * FROM {}",
-        cql_client::quote_table(&settings.keyspace, name)
-    );
-    cluster
-        .session
-        .prepare(select)
-        .await
-        .map_err(|error| Fault::of(cluster, &error.into()))?;
-    let table = Table::load(&cluster.session, &settings.keyspace, name).await?;
-    let needed = (settings.format == Format::Debezium).then_some(("postimage", "true"));
-    CdcOption::load(cluster, &table)
-        .await?
-        .require(&table, needed)
-        .map_err(Fault::Permanent)?;
-    Ok(Source::new(cluster, table).await?)
+/// Follows one table. Nothing is retried for long at the start, so that a mistake shows at once.
+pub(super) async fn follow(context: &Context<'_>, name: &str) -> Result<(), Error> {
+    let keyspace = &context.settings.keyspace;
+    let tables = Tables::load(context.cluster, keyspace).await?;
+    let saved = context.state.of_table();
+    if let (Some(file), Some(saved)) = (&context.state.file, &saved) {
+        let (owner, given) = (&saved.table, quote_table(keyspace, name));
+        let listed = saved.position.table_id().and_then(|id| tables.with_id(id));
+        let now = listed.map_or_else(|| owner.clone(), |one| quote_table(keyspace, &one.name));
+        if now != given {
+            return Err(if now == *owner {
+                format!("{file} belongs to {owner}; name another file with --state").into()
+            } else {
+                format!("{file} belongs to {owner}, which is now {now}; name that table").into()
+            });
+        }
+    }
+    let id = tables.named(name).map(|table| table.id);
+    let beginning = saved.map_or(Beginning::First, Beginning::Saved);
+    let reader = Reader::open(context, name, id, beginning).await;
+    reader.map_err(Fault::into_error)?.run().await.map(drop)
 }
 
 impl<'a> Reader<'a> {
-    /// Nothing is retried for long here, so that a mistake shows at once.
-    pub(super) async fn open(cluster: &'a Cluster, settings: &'a Settings) -> Result<Self, Error> {
-        let file = settings
-            .state
-            .as_deref()
-            .map(|path| StateFile::lock(path, "reader"))
-            .transpose()?;
-        let tables = Tables::load(cluster, &settings.keyspace).await?;
-        let saved = file.as_ref().map(StateFile::read::<Saved>).transpose()?;
-        let mut saved = saved.flatten();
-        if let (Some(file), Some(saved)) = (&file, &mut saved)
-            && let Some(name) = saved.position.table_id().and_then(|id| tables.name_of(id))
-        {
-            let now = cql_client::quote_table(&settings.keyspace, name);
-            if name != settings.table && now != saved.table {
-                let former = &saved.table;
-                let why =
-                    format!("{file} belongs to {former}, which is now {now}; name that table");
-                return Err(why.into());
-            }
-            saved.table = now;
-        }
-        let source = load(cluster, settings, &settings.table).await;
-        let source = source.map_err(Fault::into_error)?;
-        let id = tables.id_of(&settings.table);
-        let id = id.ok_or_else(|| Fault::Altered.into_error())?;
-        let output = Output::open(cluster.environment, settings)
-            .await
-            .map_err(Fault::into_error)?;
-        let table = source.table.quoted();
-        let saved = if let Some(file) = &file
-            && let Some(saved) = saved
-        {
-            if saved.table != table {
-                return Err(format!(
-                    "{file} belongs to {}; name another file with --state",
-                    saved.table
-                )
-                .into());
-            }
-            if settings.has_snapshot || settings.from.is_some() {
-                warn(&format!("Resuming from {file}; delete it to begin again."));
-            }
-            saved
-        } else {
-            let feed = Feed {
-                source: &source,
-                remedy: "",
-            };
-            let position = match &settings.from {
-                Some(position) => position.clone(),
-                None => feed.now().await.map_err(Fault::into_error)?,
-            };
-            let snapshot = split(
-                RING,
-                if settings.has_snapshot {
-                    SNAPSHOT_RANGES
-                } else {
-                    0
-                },
-            );
-            Saved {
-                table,
-                position,
-                snapshot,
-            }
+    /// `id` is `None` if the schema has listed no table of this name.
+    pub(super) async fn open(
+        context: &'a Context<'a>,
+        name: &str,
+        id: Option<Uuid>,
+        beginning: Beginning,
+    ) -> Result<Self, Fault> {
+        let (environment, settings) = (context.cluster.environment, context.settings);
+        let scans = match &beginning {
+            Beginning::Saved(saved) => !saved.snapshot.is_empty(),
+            Beginning::First => settings.has_snapshot,
+            Beginning::New => context.state.has_snapshots(),
         };
-        let backoff = Backoff::new(cluster.environment, settings.retry_timeout);
+        let source = context.load(name, scans).await?;
+        let (id, table) = (id.ok_or(Fault::Altered)?, source.table.quoted());
+        let output = Output::open(environment, settings, &context.printer, name).await?;
+        if settings.format == Format::Debezium && source.takes_times {
+            warn(&format!("warning: {table}: {}", debezium::WEAK_WRITES));
+        }
+        let feed = Feed {
+            source: &source,
+            remedy: "",
+        };
+        let at = |position| Saved {
+            table: String::new(),
+            position,
+            snapshot: split(RING, if scans { SNAPSHOT_RANGES } else { 0 }),
+            doubts: Vec::new(),
+        };
+        let saved = match beginning {
+            Beginning::Saved(saved) => saved,
+            Beginning::First => at(start::position(&feed, id, &settings.from).await?),
+            Beginning::New => at(start::of_new_table(&feed, id, scans).await?),
+        };
         let reader = Self {
-            cluster,
-            settings,
+            context,
             output,
-            file,
-            saved,
+            saved: Saved { table, ..saved },
             id,
-            name: settings.table.clone(),
-            backoff,
+            name: name.to_owned(),
+            backoff: Backoff::new(environment, settings.retry_timeout),
             end: None,
         };
         reader.save().map(|()| reader)
     }
 
-    pub(super) async fn run(mut self) -> Result<(), Error> {
-        while let Err(fault) = self.attempt().await {
+    /// Returns the table's ID once it has caught up as asked, or the keyspace that is followed has lost its feed.
+    pub(super) async fn run(mut self) -> Result<Uuid, Error> {
+        while let Err(fault) = Box::pin(self.attempt()).await {
             self.backoff.pause(&self.saved.table, fault).await?;
         }
-        Ok(())
+        Ok(self.id)
     }
 
-    fn save(&self) -> Result<(), Error> {
-        self.file
-            .iter()
-            .try_for_each(|file| file.write(&self.saved))?;
+    fn save(&self) -> Result<(), Fault> {
+        let noted = self.context.state.note(self.id, &self.saved);
+        noted.map_err(Fault::Permanent)?;
         self.backoff.note_progress();
         Ok(())
     }
 
-    /// Takes the present name of the table. One that is dropped keeps its last, under which loading it fails.
-    async fn follow_rename(&mut self) -> Result<(), Fault> {
-        let keyspace = &self.settings.keyspace;
-        let tables = Tables::load(self.cluster, keyspace).await?;
-        if let Some(name) = tables.name_of(&self.id).filter(|name| *name != self.name) {
-            let now = cql_client::quote_table(keyspace, name);
+    /// Takes the present name of the table, and returns whether it has a feed. One that is dropped keeps its last name.
+    async fn locate(&mut self) -> Result<bool, Fault> {
+        let keyspace = &self.context.settings.keyspace;
+        let tables = Tables::load(self.context.cluster, keyspace).await?;
+        let listed = tables.with_id(self.id.as_bytes());
+        if let Some(table) = listed.filter(|table| table.name != self.name) {
+            let now = quote_table(keyspace, &table.name);
             let former = std::mem::replace(&mut self.saved.table, now.clone());
             warn(&format!("{former} was renamed to {now}; following it."));
-            name.clone_into(&mut self.name);
-            self.save().map_err(Fault::Permanent)?;
+            self.name.clone_from(&table.name);
+            self.save()?;
         }
-        Ok(())
+        Ok(listed.is_some_and(|table| table.has_cdc))
+    }
+
+    /// Unlike a feed, a read of rows would go on in another table that has taken the name.
+    async fn check_name(&self) -> Result<(), Fault> {
+        let name = (&*self.context.settings.keyspace, &*self.name);
+        if has_name(self.context.cluster, name, self.id).await? {
+            Ok(())
+        } else {
+            Err(Fault::permanent("the table was dropped or renamed"))
+        }
+    }
+
+    fn remedy(&self) -> String {
+        let rest = "empty what the changes have filled, and give --snapshot";
+        match (&self.context.state.file, &self.context.settings.table) {
+            (None, _) => format!("To begin again, {rest}"),
+            (Some(file), Some(_)) => format!("To begin again, delete {file}, {rest}"),
+            (Some(_), None) => format!(
+                "To begin again with this table, run once with --exclude {}; then {rest}",
+                self.saved.table
+            ),
+        }
     }
 
     async fn attempt(&mut self) -> Result<(), Fault> {
-        self.follow_rename().await?;
-        let source = load(self.cluster, self.settings, &self.name).await?;
-        let delete = self.file.as_ref().map(|file| format!("delete {file}, "));
-        let remedy = format!(
-            "To begin again, {}empty what the changes have filled, and give --snapshot",
-            delete.unwrap_or_default()
-        );
+        let (context, settings) = (self.context, self.context.settings);
+        // For a single table, loading fails with the cause.
+        if !self.locate().await? && settings.table.is_none() {
+            return Ok(());
+        }
+        let (scans, remedy) = (!self.saved.snapshot.is_empty(), self.remedy());
+        let source = context.load(&self.name, scans).await?;
         let feed = Feed {
             source: &source,
             remedy: &remedy,
         };
-        if !self.saved.snapshot.is_empty() {
+        if scans {
+            let _turn = context.snapshots.acquire().await;
             self.snapshot(&source).await?;
         }
-        if self.settings.ends_when_caught_up && self.end.is_none() {
+        if settings.ends_when_caught_up && self.end.is_none() {
             self.end = Some(feed.end().await?);
         }
+        let verifier = match settings.format {
+            Format::Debezium => Some(Verifier::new(&feed).await?),
+            Format::Json => None,
+        };
         let mut page = feed.page(&self.saved.position).await?;
         loop {
             let is_last = self.end.is_some_and(|end| page.reaches(end));
-            let next = OptionFuture::from((!is_last).then(|| feed.page(&page.position)));
-            let (next, delivered) = join(next, self.deliver(&source.table, &page)).await;
+            let position = page.position.clone();
+            let next = OptionFuture::from((!is_last).then(|| feed.page(&position)));
+            let delivery = self.deliver(&source.table, verifier.as_ref(), page, is_last);
+            let (next, delivered) = join(next, delivery).await;
             delivered?;
             let Some(next) = next else {
                 return Ok(());
@@ -212,21 +281,48 @@ impl<'a> Reader<'a> {
         }
     }
 
-    async fn deliver(&mut self, table: &Table, page: &Page) -> Result<(), Fault> {
-        self.output.write(table, &page.changes).await?;
-        if page.changes.is_empty() && self.settings.has_heartbeats {
-            self.output.print(json::heartbeat(&page.position))?;
+    async fn deliver(
+        &mut self,
+        table: &Table,
+        verifier: Option<&Verifier<'_>>,
+        mut page: Page,
+        is_last: bool,
+    ) -> Result<(), Fault> {
+        let settings = self.context.settings;
+        if let Some(verifier) = verifier
+            && verifier.check(&mut page, &mut self.saved.doubts).await?
+        {
+            self.check_name().await?;
         }
-        self.saved.position = page.position.clone();
-        self.save().map_err(Fault::Permanent)
+        self.output.write(table, &page.changes).await?;
+        if page.changes.is_empty() && settings.has_heartbeats {
+            let named = settings.table.is_none().then_some(table);
+            (self.context.printer).print(json::heartbeat(named, &page.position))?;
+        }
+        if let Some(verifier) = verifier {
+            let doubts = &self.saved.doubts;
+            let count = if is_last {
+                doubts.len()
+            } else {
+                verify::due(doubts, &page)
+            };
+            for doubts in doubts.split_at(count).0.chunks(verify::READS) {
+                let corrections = verifier.corrections(doubts).await?;
+                self.check_name().await?;
+                self.output.write(table, &corrections).await?;
+            }
+            self.saved.doubts.drain(..count);
+        }
+        self.saved.position = page.position;
+        self.save()
     }
 
     async fn snapshot(&mut self, source: &Source<'_>) -> Result<(), Fault> {
         async fn read(
             at: usize,
             mut rows: Rows<'_>,
-        ) -> (usize, Result<Option<Vec<Row>>, Error>, Rows<'_>) {
-            (at, rows.page().await, rows)
+        ) -> (usize, Result<Option<Vec<Row>>, ReadError>, Rows<'_>) {
+            (at, rows.read().await, rows)
         }
         self.saved.snapshot.retain(|(after, last)| after < last);
         let ranges = self.saved.snapshot.iter().enumerate();
@@ -234,21 +330,22 @@ impl<'a> Reader<'a> {
             ranges.map(|(at, range)| read(at, source.scan(*range))),
         );
         while let Some((at, page, rows)) = reads.next().await {
-            let mut done = i64::MAX;
-            let (page, name) = (page?, (&*source.table.keyspace, &*source.table.name));
-            // Unlike a feed, a scan would go on in another table that has taken the name.
-            if !has_name(self.cluster, name, self.id).await? {
-                return Err(Fault::permanent("the table was dropped or renamed"));
-            }
+            let (mut done, page, table) = (i64::MAX, page?, &source.table);
+            self.check_name().await?;
             if let Some(page) = page {
                 reads.push(read(at, rows));
                 // The last partition may go on in the next page.
                 done = page
                     .last()
                     .map_or(i64::MIN, |row| row.token.saturating_sub(1));
-                let changes =
-                    Vec::from_iter(page.into_iter().map(|row| scanned(&source.table, row)));
-                self.output.write(&source.table, &changes).await?;
+                // The change of a row shows no TTL if any of its cells stays.
+                let mut cells = page.iter().flat_map(|row| &row.cells);
+                if cells.any(|cell| cell.ttl != 0) {
+                    self.output.warn_once(table, debezium::EXPIRY);
+                }
+                let changes: Vec<Change> =
+                    page.into_iter().map(|row| scanned(table, row)).collect();
+                self.output.write(table, &changes).await?;
             }
             if let Some((after, _)) = self
                 .saved
@@ -257,36 +354,10 @@ impl<'a> Reader<'a> {
                 .filter(|range| range.0 < done)
             {
                 *after = done;
-                self.save().map_err(Fault::Permanent)?;
+                self.save()?;
             }
         }
         self.saved.snapshot.clear();
         Ok(())
-    }
-}
-
-/// A row with the newest write time and the longest TTL of its cells.
-fn scanned(table: &Table, row: Row) -> Change {
-    let columns = table.of_kind(if row.is_static {
-        Kind::Static
-    } else {
-        Kind::Regular
-    });
-    let image = columns.map(|(at, column)| {
-        let cells = row.cells_of(at);
-        (at, (!cells.is_empty()).then(|| assembled(column, cells)))
-    });
-    let ttl = row
-        .cells
-        .iter()
-        .map(|cell| cell.ttl)
-        .max_by_key(|ttl| (*ttl == 0, *ttl));
-    Change {
-        after: Some(image.collect()),
-        write_time: row.cells.iter().filter_map(|cell| cell.time).max(),
-        ttl: ttl.filter(|ttl| *ttl != 0).map(i64::from),
-        is_static: row.is_static,
-        key: row.key,
-        ..Change::default()
     }
 }

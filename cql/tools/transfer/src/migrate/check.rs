@@ -73,9 +73,6 @@ pub(super) async fn run(
         },
         keyspaces,
         tables,
-        role: matches
-            .get_one::<String>("from-username")
-            .map(String::as_str),
         jobs,
     };
     if scope.to.as_ref().is_some_and(|to| !to.is_messina) {

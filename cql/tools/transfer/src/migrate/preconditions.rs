@@ -2,19 +2,18 @@
 
 use std::time::Duration;
 
-use super::masks;
 use crate::error::Error;
+use crate::masks::Masked;
 use crate::source::Cluster;
 
 pub(super) async fn check(
     clusters: [&Cluster; 2],
     tables: &[(&str, String)],
     max_write_delay: Duration,
-    roles: [Option<&str>; 2],
 ) -> Result<(), Error> {
-    for (cluster, role) in clusters.into_iter().zip(roles) {
+    for cluster in clusters {
         check_clock(cluster, max_write_delay).await?;
-        check_masks(cluster, role, tables).await?;
+        check_masks(cluster, tables).await?;
     }
     Ok(())
 }
@@ -46,13 +45,9 @@ fn least_skew(sent: i64, theirs: i64, received: i64) -> Duration {
     Duration::from_millis(theirs.abs_diff(theirs.max(sent).min(received)))
 }
 
-async fn check_masks(
-    cluster: &Cluster,
-    role: Option<&str>,
-    tables: &[(&str, String)],
-) -> Result<(), Error> {
+async fn check_masks(cluster: &Cluster, tables: &[(&str, String)]) -> Result<(), Error> {
     for (keyspace, name) in tables {
-        if let Some(masks::Masked { why, .. }) = masks::find(cluster, role, keyspace, name).await? {
+        if let Some(Masked { why, .. }) = cluster.masked(keyspace, name).await? {
             return Err(format!(
                 "nothing was changed, because {why}; log in with a role that has UNMASK, or --exclude the table"
             )

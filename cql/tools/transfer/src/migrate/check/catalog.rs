@@ -30,8 +30,6 @@ pub(super) struct Scope<'a> {
     pub(super) keyspaces: &'a [String],
     /// The tables whose rows would be copied.
     pub(super) tables: &'a [(&'a str, String)],
-    /// The login on the source.
-    pub(super) role: Option<&'a str>,
     pub(super) jobs: usize,
 }
 

@@ -6,7 +6,6 @@ use futures_util::{StreamExt, stream};
 use super::catalog::Scope;
 use super::report::{Level, Report};
 use crate::error::Error;
-use crate::migrate::masks::sees_clear_values;
 use crate::migrate::schema::{check_fit, find_id};
 use crate::source::{Cluster, Source};
 use crate::table::{Column, Table, is_list};
@@ -91,7 +90,8 @@ async fn check_masks(scope: &Scope<'_>, keyspace: &str, report: &mut Report) {
         .filter(|(own, name)| *own == keyspace && is_masked(name))
     {
         let name = quote_table(keyspace, name);
-        match sees_clear_values(scope.from.cluster, scope.role, &name).await {
+        let Cluster { masks, session, .. } = scope.from.cluster;
+        match masks.sees_values(session, None, &name).await {
             Ok(true) => {}
             Ok(false) => {
                 let text = "The copy would store masks in place of values, and its comparison would not notice. Grant UNMASK on these tables to the role of --from-username.";
