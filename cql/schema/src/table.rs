@@ -12,6 +12,7 @@ use crate::cdc_state::{CdcLog, RECORD};
 use crate::column::{Column, ColumnId, ColumnKind, ColumnNumber, DroppedColumn};
 use crate::index::{Index, VectorIndex};
 use crate::options::TableOptions;
+use crate::standby::{STANDBY_POSITIONS, STANDBY_POSITIONS_COMMENT, Standby, StandbyState};
 use crate::view::View;
 
 /// A table as of one schema version.
@@ -86,6 +87,8 @@ pub struct Dependents {
     pub views: Vec<TableId>,
     /// Its CDC log.
     pub cdc_log: Option<CdcLog>,
+    /// Its standby state.
+    pub standby: Option<Arc<Standby>>,
 }
 
 /// The parts of a [`Table`], as read back from stored rows or as written by hand.
@@ -454,6 +457,34 @@ impl Table {
     pub fn active_cdc_log(&self) -> Option<&CdcLog> {
         let log = self.dependents.cdc_log.as_ref();
         log.filter(|_| self.options.cdc.enabled)
+    }
+
+    /// Its standby state, if a follower has ever written to it.
+    #[must_use]
+    #[inline]
+    pub fn standby(&self) -> Option<&Standby> {
+        self.dependents.standby.as_deref()
+    }
+
+    /// Whether it is in the state `copying` or `following`.
+    #[must_use]
+    #[inline]
+    pub fn is_followed(&self) -> bool {
+        self.standby().is_some_and(Standby::is_followed)
+    }
+
+    /// Whether it is in the state `copying`.
+    #[must_use]
+    #[inline]
+    pub fn is_being_copied(&self) -> bool {
+        self.standby()
+            .is_some_and(|standby| standby.state == StandbyState::Copying)
+    }
+
+    /// Whether it is the internal table with the positions of its keyspace's followed tables.
+    #[must_use]
+    pub fn is_standby_positions(&self) -> bool {
+        &*self.name == STANDBY_POSITIONS && self.options.comment == STANDBY_POSITIONS_COMMENT
     }
 
     /// Whether any column has a mask.

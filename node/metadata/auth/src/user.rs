@@ -426,6 +426,8 @@ pub fn is_public(table: &Table) -> bool {
     ];
     let tables = [
         system::local::TABLE.id(),
+        system::messina_cluster::TABLE.id(),
+        system::messina_standby_tables::TABLE.id(),
         system::peers::TABLE.id(),
         system::peers_v2::TABLE.id(),
         system::size_estimates::TABLE.id(),

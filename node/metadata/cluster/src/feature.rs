@@ -175,6 +175,8 @@ cluster_features! {
     /// Transactions may use `coalesce`, `ELSE` and unique indexes, a unique index may ignore case,
     /// and strongly consistent tables test `NOT NULL` on the resulting row.
     ExtendedTransactions = "extended_transactions",
+    /// Tables may have a standby state, and group 0 has `system.messina_standby_tables`.
+    StandbyTables = "standby_tables",
 }
 
 /// The release that a node can go back to until the upgrade is finalized.

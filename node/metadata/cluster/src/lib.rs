@@ -42,6 +42,7 @@ mod ring;
 mod row_difference;
 mod schema_events;
 mod schema_rows;
+mod standby_rows;
 mod state;
 mod system_cache;
 mod system_keyspaces;

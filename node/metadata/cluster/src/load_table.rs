@@ -20,6 +20,7 @@ use crate::column_rule_rows::load_column_rules;
 use crate::dependent_rows::{mask_of, options_of_view};
 use crate::load_error::{LoadError, invalid, non_negative};
 use crate::schema_rows::RENAMES;
+use crate::standby_rows::load_standby;
 use crate::system_cache::SystemTableCache;
 
 pub(crate) type UserTypes = BTreeMap<Arc<str>, Arc<UdtType>>;
@@ -53,6 +54,7 @@ pub(crate) fn load_with_dependents(
     let columns = load_columns(system_cache, keyspace, &name, types, &numbers)?;
     let mut dependents = load_indexes(system_cache, keyspace, &name, &columns)?;
     dependents.cdc_log = load_cdc_log(system_cache, keyspace, &name)?;
+    dependents.standby = load_standby(system_cache, id)?.map(Arc::new);
     let key = system::messina_views::Key {
         keyspace_name: keyspace.to_owned(),
         table_name: name.clone(),

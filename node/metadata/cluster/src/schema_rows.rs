@@ -23,6 +23,7 @@ use crate::cdc_rows::cdc_rows;
 use crate::column_rule_rows::{constraint_rows, ttl_column_rows};
 use crate::dependent_rows::{dependent_rows, view_row};
 use crate::function_rows::{aggregate_rows, function_rows};
+use crate::standby_rows::standby_rows;
 
 /// The entry of `storage_options` that marks a vnode keyspace. Drivers take any `initial_tablets` to mean tablets.
 pub(crate) const VNODES: (&str, &str) = ("tablets", "disabled");
@@ -57,6 +58,7 @@ pub fn rows_of_delta(delta: &Delta, at: WriteTime) -> Change<Group0> {
     }
     for diff in &delta.tables {
         change.add(rows_by_id(diff, at));
+        change.add(standby_rows(diff, at));
         match diff {
             Diff::Updated { before, after } if row_keys(before) != row_keys(after) => {
                 let (old, new) = (Arc::clone(before), Arc::clone(after));

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use cql_mutation::{ReadCommand, ReadResult};
-use cql_schema::{Schema, Table};
+use cql_schema::{Schema, Standby, Table};
 use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime, timeuuid_micros};
 use node_auth::{Access, AccessVersion};
 use rpds::RedBlackTreeMapSync;
@@ -211,6 +211,12 @@ impl ClusterState {
     #[must_use]
     pub fn restore_by_id(&self, table: TableId) -> Option<RestoreMarker> {
         self.restore_of(self.schema.table_by_id(table)?)
+    }
+
+    /// The standby state of a table; `None` also if the table is gone.
+    #[must_use]
+    pub fn standby_of(&self, table: TableId) -> Option<&Standby> {
+        self.schema.table_by_id(table)?.standby()
     }
 
     /// The comment of a table without the suffix that shows its restore.

@@ -69,6 +69,10 @@ pub(crate) fn of_table(table: TableId) -> Option<ClusterFeature> {
             ClusterFeature::Renames,
         ),
         (
+            system::messina_standby_tables::TABLE.id(),
+            ClusterFeature::StandbyTables,
+        ),
+        (
             system::messina_aggregates::TABLE.id(),
             ClusterFeature::UserFunctions,
         ),

@@ -8,7 +8,7 @@ use cql_plan::{ReadBeforeWrite, ReadPlan, TransactionPlan, UserFunctions, WriteP
 use cql_protocol::{ErrorBody, ErrorKind};
 use cql_schema::Table;
 use cql_syntax::Permission;
-use cql_types::Consistency;
+use cql_types::{Consistency, Uuid};
 use node_auth::{Access, AccessError, Login, User, is_public};
 use node_cluster::ClusterState;
 use node_coordinator::{CoordinatorOptions, RequestOptions};
@@ -32,6 +32,8 @@ pub(crate) struct Caller {
     pub(crate) user: Option<User>,
     /// What `user` was made of. A request keeps it while it waits.
     pub(crate) rights: Option<Arc<Rights>>,
+    /// The ID of the follower, if this is one of its sessions.
+    pub(crate) follower: Option<Uuid>,
     /// That of its service level.
     pub(crate) timeout: Option<Duration>,
     /// Of the request at hand, if that has waited in a queue.

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_protocol::{Encoder, EventTypes, Frame, Opcode, ProtocolError, Segments, Startup, Version};
+use cql_types::Uuid;
 
 use crate::authorization::Caller;
 use crate::responder::Responder;
@@ -18,6 +19,9 @@ pub(crate) const RATE_LIMIT_ERROR: &str = "SCYLLA_RATE_LIMIT_ERROR";
 
 /// A driver that asks for it is told which prepared statements are conditional, and sends those of a partition to one replica.
 pub(crate) const LWT_METADATA_MARK: &str = "SCYLLA_LWT_ADD_METADATA_MARK";
+
+/// The `APPLICATION_NAME` of a follower, whose `CLIENT_ID` is its ID.
+const FOLLOWER: &str = "messina-follower";
 
 /// The state of one client's connection.
 #[derive(Debug)]
@@ -106,7 +110,11 @@ impl Session {
         self.knows_tablets = wants(TABLETS_ROUTING);
         let driver = startup.options.get("DRIVER_NAME");
         self.is_python_driver = driver.is_some_and(|name| name.ends_with("Python Driver"));
-
+        if startup.options.get("APPLICATION_NAME") == Some(FOLLOWER) {
+            // Without an ID it is shut out of every standby table, rather than taken for another writer.
+            let id = startup.options.get("CLIENT_ID");
+            self.caller.follower = Some(id.and_then(|id| id.parse().ok()).unwrap_or(Uuid::nil()));
+        }
         Ok(())
     }
 

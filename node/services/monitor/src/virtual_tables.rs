@@ -17,6 +17,7 @@ mod annotations;
 mod caches;
 mod cdc_streams;
 mod clients;
+mod cluster;
 mod cluster_status;
 mod compactions;
 mod config;
@@ -72,6 +73,7 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (&system::config::TABLE, config::add_rows),
     (&system::index_info::TABLE, index_info::add_rows),
     (&system::load_per_node::TABLE, load::add_nodes),
+    (&system::messina_cluster::TABLE, cluster::add_rows),
     (&system::protocol_servers::TABLE, protocol_servers::add_rows),
     (&system::raft_state::TABLE, raft_state::add_rows),
     (&system::runtime_info::TABLE, runtime_info::add_rows),
