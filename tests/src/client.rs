@@ -199,6 +199,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         version: Version,
         compression: Option<Compression>,
     ) -> Result<Self, ClientError> {
+        Self::start_with(stream, version, compression, &[]).await
+    }
+
+    /// The same with further options of STARTUP.
+    ///
+    /// # Errors
+    /// The stream breaks, or the server refuses.
+    ///
+    /// # Cancel safety
+    /// Cancelling closes the stream.
+    pub async fn start_with(
+        stream: S,
+        version: Version,
+        compression: Option<Compression>,
+        further: &[(&str, &str)],
+    ) -> Result<Self, ClientError> {
         let mut connection = Self {
             stream,
             encoder: RequestEncoder {
@@ -218,6 +234,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         };
         connection.decoder.start();
         let mut options = vec![("CQL_VERSION", "3.0.0")];
+        options.extend_from_slice(further);
         options.extend(compression.map(|kind| ("COMPRESSION", kind.name())));
         let (_, response) = connection
             .request(|encoder, out, stream| encoder.startup(out, stream, &options))

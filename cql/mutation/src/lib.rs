@@ -56,6 +56,7 @@ mod conditional;
 mod counter;
 mod expiry;
 mod fragments;
+mod ordered;
 mod surviving;
 mod view;
 
@@ -90,6 +91,7 @@ pub use merge::{SHORT_ROW_BYTES, Shadowed, is_worth_deferring, merge, replaces};
 pub use mutation::{
     MUTATION_FORMAT, Mutation, MutationHeader, MutationsByPartition, is_one_partition,
 };
+pub use ordered::merge_in_order;
 pub use owned::{Cell, Column, Row, Value};
 pub use postings::{
     ANALYSIS_VERSION, IndexedRow, Lookup, OVERFLOW_TERM, Posting, Postings, TermSet, VECTOR_TERM,

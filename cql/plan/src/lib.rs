@@ -30,7 +30,7 @@ pub use bind::{
 pub use code::CodeCache;
 pub use compile::{
     BatchContents, DdlError, PlanSummary, UserCode, apply_ddl, compile_ddl, prepare,
-    prepare_parameterized,
+    prepare_for_follower, prepare_parameterized,
 };
 pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};
 pub use expr::{

@@ -19,6 +19,7 @@ mod generate;
 mod large;
 mod malformed;
 mod model;
+mod ordered;
 mod reading;
 mod replicas;
 mod row_mutations;

@@ -136,6 +136,33 @@ impl WritePlan {
         }
     }
 
+    /// Appends the mutations for a strongly consistent table, each with the timestamp that gives its order in the batch of a
+    /// follower; see [`merge_in_order`](cql_mutation::merge_in_order). `writes` notes its timeout.
+    ///
+    /// # Errors
+    /// As [`WritePlan::bind`]; and `INVALID` if it is conditional or must read first.
+    pub fn bind_in_order<V: BindValues + ?Sized>(
+        self: &Arc<Self>,
+        values: &V,
+        ctx: &BindContext,
+        writes: &mut Writes,
+        out: &mut Vec<(WriteTime, Mutation)>,
+    ) -> Result<(), PlanError> {
+        if self.is_conditional() || self.depends_on_rows() || self.table.is_counter() {
+            return Err(PlanError::invalid(
+                "The rows in the batch of a follower cannot depend on stored rows",
+            )
+            .help("write the resulting values, without IF, list indexes or calculations"));
+        }
+        let time = match &self.timestamp {
+            Some(term) => timestamp(term, values, ctx)?,
+            None => ctx.timestamp,
+        };
+        self.bind(values, ctx, writes)?;
+        out.extend(writes.mutations.drain(..).map(|mutation| (time, mutation)));
+        Ok(())
+    }
+
     #[inline(never)]
     fn mutations<V: BindValues + ?Sized>(
         &self,

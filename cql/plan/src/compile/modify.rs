@@ -94,7 +94,7 @@ pub(crate) fn insert(
     scope: &Scope<'_>,
     variables: &mut Variables,
 ) -> Result<WritePlan, PlanError> {
-    let table = scope.writable(&insert.table)?;
+    let table = &scope.for_write(scope.writable(&insert.table)?);
     variables.enter(table);
     if table.is_counter() {
         return Err(insert_into_counter_table(insert.table.span()));
@@ -136,7 +136,7 @@ pub(crate) fn insert(
         conditions: insert.if_not_exists.map(|_| Conditions::NotExists),
         ..row
     };
-    checked(plan, insert.table.span())
+    checked(plan, scope, insert.table.span())
 }
 
 /// The write of one row, without the clauses of its statement.
@@ -208,7 +208,11 @@ fn timestamp_in_raft_order(span: Span) -> PlanError {
         .help("remove USING TIMESTAMP")
 }
 
-fn checked(plan: WritePlan, span: Span) -> Result<WritePlan, PlanError> {
+fn checked(mut plan: WritePlan, scope: &Scope<'_>, span: Span) -> Result<WritePlan, PlanError> {
+    let has_stored_rows = scope.has_stored_rows(&plan.table);
+    if has_stored_rows {
+        plan.accept_any_vector();
+    }
     let Table { keyspace, name, .. } = &*plan.table;
     if (plan.conditions.is_some() || plan.ttl.is_some() || plan.timestamp.is_some())
         && plan.table.is_superuser_writable()
@@ -219,7 +223,7 @@ fn checked(plan: WritePlan, span: Span) -> Result<WritePlan, PlanError> {
         .at(span)
         .help("remove IF and USING"));
     }
-    if plan.has_timestamp() && plan.table.is_strongly_consistent {
+    if plan.has_timestamp() && plan.table.is_strongly_consistent && !has_stored_rows {
         return Err(timestamp_in_raft_order(span));
     }
     check_conditional(&plan, span)?;
@@ -290,7 +294,7 @@ pub(crate) fn update(
     scope: &Scope<'_>,
     variables: &mut Variables,
 ) -> Result<WritePlan, PlanError> {
-    let table = scope.updatable(update)?;
+    let table = &scope.for_write(scope.updatable(update)?);
     variables.enter(table);
     let conditions = conditions(update.condition.as_ref(), table, variables)?;
     let using = UsingClause::compile(&update.using, variables)?;
@@ -366,7 +370,7 @@ pub(crate) fn update(
         bypasses_guardrails: false,
         conditions,
     };
-    checked(plan, update.table.span())
+    checked(plan, scope, update.table.span())
 }
 
 pub(crate) fn delete(
@@ -374,7 +378,7 @@ pub(crate) fn delete(
     scope: &Scope<'_>,
     variables: &mut Variables,
 ) -> Result<WritePlan, PlanError> {
-    let table = scope.writable(&delete.table)?;
+    let table = &scope.for_write(scope.writable(&delete.table)?);
     variables.enter(table);
     let conditions = conditions(delete.condition.as_ref(), table, variables)?;
     let mut operations = Vec::with_capacity(delete.targets.len());
@@ -450,7 +454,7 @@ pub(crate) fn delete(
         conditions,
         bypasses_guardrails: delete.bypass_large_data_guardrails.is_some(),
     };
-    checked(plan, span)
+    checked(plan, scope, span)
 }
 
 pub(crate) fn batch(
@@ -478,7 +482,8 @@ pub(crate) fn batch(
             )
             .at(statement.span));
         }
-        if using.timestamp.is_some() && plan.table.is_strongly_consistent {
+        if (using.timestamp.is_some() || plan.has_timestamp()) && plan.table.is_strongly_consistent
+        {
             return Err(timestamp_in_raft_order(statement.span));
         }
         contents

@@ -30,6 +30,32 @@ pub fn prepare(
     prepare_with_markers(statement, statement.markers().len(), schema, keyspace)
 }
 
+/// As [`prepare`], for the session of a follower. A write to a table with a standby state is exempt from constraints, and may
+/// have a timestamp for [`WritePlan::bind_in_order`](crate::WritePlan::bind_in_order). No other session may run the plan.
+///
+/// # Errors
+/// As [`prepare`].
+pub fn prepare_for_follower(
+    statement: &Statement,
+    schema: &Schema,
+    keyspace: Option<&str>,
+) -> Result<Prepared, PlanError> {
+    // The leader of a transaction may plan that again, and knows of no follower.
+    let is_write = matches!(
+        statement.kind,
+        StatementKind::Insert(_)
+            | StatementKind::Update(_)
+            | StatementKind::Delete(_)
+            | StatementKind::Batch(_)
+    );
+    let scope = Scope {
+        schema,
+        keyspace,
+        is_follower: is_write,
+    };
+    prepare_in(&scope, statement, statement.markers().len())
+}
+
 /// Resolves a statement whose tree has `marker_count` markers, which need not be in its text.
 pub(super) fn prepare_with_markers(
     statement: &Statement,
@@ -37,7 +63,14 @@ pub(super) fn prepare_with_markers(
     schema: &Schema,
     keyspace: Option<&str>,
 ) -> Result<Prepared, PlanError> {
-    let scope = Scope { schema, keyspace };
+    prepare_in(&Scope::new(schema, keyspace), statement, marker_count)
+}
+
+fn prepare_in(
+    scope: &Scope<'_>,
+    statement: &Statement,
+    marker_count: usize,
+) -> Result<Prepared, PlanError> {
     let mut variables = Variables::new(marker_count);
     let takes_no_markers = |kind: &StatementKind| {
         matches!(
@@ -64,13 +97,13 @@ pub(super) fn prepare_with_markers(
         StatementKind::Explain {
             analyzes,
             explained,
-        } => plan(explained, statement.span, &scope, &mut variables).and_then(|(kind, columns)| {
+        } => plan(explained, statement.span, scope, &mut variables).and_then(|(kind, columns)| {
             Ok((
                 explain::explain(kind, columns, *analyzes)?,
                 Some(explain::columns()),
             ))
         }),
-        other => plan(other, statement.span, &scope, &mut variables),
+        other => plan(other, statement.span, scope, &mut variables),
     };
     // What is about no one part is about the whole.
     let (kind, columns) = planned.map_err(|error| PlanError {
@@ -101,7 +134,7 @@ pub(super) fn prepare_with_markers(
         functions,
         native_calls,
         calls_coalesce,
-        tables: tables(&kind, schema),
+        tables: tables(&kind, scope.schema),
         kind,
     })
 }

@@ -13,9 +13,20 @@ pub(crate) struct Scope<'a> {
     pub(crate) schema: &'a Schema,
     /// The keyspace set by USE.
     pub(crate) keyspace: Option<&'a str>,
+    /// Whether the statement is a write of a follower.
+    pub(crate) is_follower: bool,
 }
 
 impl<'a> Scope<'a> {
+    /// The scope of an ordinary session.
+    pub(crate) const fn new(schema: &'a Schema, keyspace: Option<&'a str>) -> Self {
+        Self {
+            schema,
+            keyspace,
+            is_follower: false,
+        }
+    }
+
     /// The keyspace that a name means.
     pub(crate) fn keyspace_of(&self, name: &QualifiedName) -> Result<String, PlanError> {
         match (&name.keyspace, self.keyspace) {

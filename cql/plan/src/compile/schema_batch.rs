@@ -53,7 +53,7 @@ pub fn compile_ddl(
     keyspace: Option<&str>,
 ) -> Result<Change, PlanError> {
     let compile = || {
-        let Some(change) = change(statement, &Scope { schema, keyspace })? else {
+        let Some(change) = change(statement, &Scope::new(schema, keyspace))? else {
             let message = format!("{} is no change of the schema", statement.verb());
             return Err(PlanError::invalid(message).help("send it by itself"));
         };

@@ -88,7 +88,7 @@ pub use node_replica::{
 };
 pub use node_strong::{
     Evaluation, ForwardedRequest, ForwardedResult, LockSet, TRANSACTION_PARTITIONS_MAX,
-    TRANSACTION_WRITE_BYTES_MAX, TablePause,
+    TRANSACTION_WRITE_BYTES_MAX, TablePause, TransactionLimits,
 };
 pub use options::{CoordinatorOptions, HintOptions, RequestOptions};
 pub use paxos::{CasError, CasOptions, CasOutcome, Paxos, PendingCas};

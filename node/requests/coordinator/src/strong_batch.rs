@@ -9,7 +9,7 @@ use cql_schema::Table;
 use cql_types::TableId;
 use node_cluster::ClusterFeature;
 use node_replica::{LocalShards, RequestContext, ShardView, WriteCause, WriteError};
-use node_strong::LockSet;
+use node_strong::{LockSet, TransactionLimits};
 
 use crate::BatchlogManager;
 use crate::plan::{WriteKind, WritePath};
@@ -199,7 +199,8 @@ impl StrongBatch {
                 Ok(mutations) => (Ok(()), mutations),
                 Err(error) => (Err(error), Vec::new()),
             };
-            writer.transact(&locks, context, true, evaluate).await?
+            let locks = (&locks, TransactionLimits::Ordinary);
+            writer.transact(locks, context, true, evaluate).await?
         });
         let measured = Rc::clone(&batch);
         Ok(Box::pin(async move {

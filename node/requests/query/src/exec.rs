@@ -6,7 +6,7 @@
 //!                                                └─ DDL, many shards or pages, writes that read ─► a future
 //! ```
 //!
-//! `executor` dispatches to the file of each kind of statement: `read`, `feed`, `write`, `conditional`, `batch`, `transaction`, `ddl`, `schema_batch`, `prune`, `describe`, `list`, `explain`.
+//! `executor` dispatches to the file of each kind of statement: `read`, `feed`, `write`, `conditional`, `batch`, `follower_batch`, `transaction`, `ddl`, `schema_batch`, `prune`, `describe`, `list`, `explain`.
 //! `forwarded` runs the transactions that other nodes send to their leader.
 //! What this shard can do by itself runs inline and costs no task and no queue; what another shard can do costs an entry in
 //! its queue; only the rest becomes a future.
@@ -32,6 +32,7 @@ mod expiry;
 mod explain;
 mod explain_path;
 mod feed;
+mod follower_batch;
 mod forwarded;
 mod forwarded_message;
 mod full_page;

@@ -109,6 +109,19 @@ impl Planned<'_> {
             literals: None,
         })
     }
+
+    /// Plans a text of a follower. The cache must not have that plan, because all sessions share it.
+    #[cold]
+    pub(crate) fn for_follower(
+        state: &ClusterState,
+        keyspace: Option<&str>,
+        text: &str,
+    ) -> Result<Self, ErrorBody> {
+        Ok(Self {
+            statement: Arc::new(Statement::plan_for(state, keyspace, text, true)?),
+            literals: None,
+        })
+    }
 }
 
 /// The plan cache of one shard.

@@ -90,7 +90,7 @@ impl Session {
         Self {
             keyspace: self.keyspace.clone(),
             used_by_retry: Rc::clone(&self.used_by_retry),
-            recent_statements: RecentStatements::default(),
+            recent_statements: RecentStatements::new(self.caller.follower.is_some()),
             caller: self.caller.clone(),
             known_columns: KnownColumns::default(),
             ..*self
@@ -114,6 +114,7 @@ impl Session {
             // Without an ID it is shut out of every standby table, rather than taken for another writer.
             let id = startup.options.get("CLIENT_ID");
             self.caller.follower = Some(id.and_then(|id| id.parse().ok()).unwrap_or(Uuid::nil()));
+            self.recent_statements = RecentStatements::new(true);
         }
         Ok(())
     }

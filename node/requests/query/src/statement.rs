@@ -37,6 +37,8 @@ pub(crate) struct Statement {
     pub(crate) reads_renamed: bool,
     /// Whether its paging states name their table, which all nodes must understand.
     pub(crate) pages_name_table: bool,
+    /// Whether it is a write that was planned for a follower. No other session may get it.
+    pub(crate) is_for_follower: bool,
     /// Of the keyspace and text that it was prepared with, if it was.
     pub(crate) fingerprint: Option<Fingerprint>,
     /// For statistics, if it reads or writes a table.
@@ -215,9 +217,24 @@ impl Statement {
         keyspace: Option<&str>,
         text: &str,
     ) -> Result<Self, ErrorBody> {
+        Self::plan_for(state, keyspace, text, false)
+    }
+
+    /// As [`Statement::plan`], for a session that may be a follower's.
+    pub(crate) fn plan_for(
+        state: &ClusterState,
+        keyspace: Option<&str>,
+        text: &str,
+        is_follower: bool,
+    ) -> Result<Self, ErrorBody> {
         let (parsed, digest) =
             cql_syntax::parse_with_digest(text).map_err(|error| failure::syntax(&error))?;
-        let prepared = cql_plan::prepare(&parsed, &state.schema, keyspace)
+        let prepare = if is_follower {
+            cql_plan::prepare_for_follower
+        } else {
+            cql_plan::prepare
+        };
+        let prepared = prepare(&parsed, &state.schema, keyspace)
             .map_err(|error| failure::plan(&error, text))?;
         crate::features::check(&prepared, state)?;
         let access = matches!(prepared.kind, PreparedKind::Access)
@@ -232,7 +249,10 @@ impl Statement {
             ))
             .with_code(DiagnosticCode::Limit.as_str()));
         }
-        Ok(Self::new(text, keyspace, digest, prepared, access, state))
+        let mut statement = Self::new(text, keyspace, digest, prepared, access, state);
+        statement.is_for_follower =
+            is_follower && matches!(statement.kind, StatementKind::Write(_));
+        Ok(statement)
     }
 
     /// Plans a valid read or write with markers in place of its `literals`; `None` if it cannot
@@ -326,6 +346,7 @@ impl Statement {
             reads_renamed,
             pages_name_table: state.feature_enabled(ClusterFeature::Renames)
                 && !injected_bug!(state.local.bugs, PageWithoutTable),
+            is_for_follower: false,
             fingerprint: None,
             digest,
             variables,

@@ -8,12 +8,14 @@ use cql_plan::DiagnosticCode;
 use cql_protocol::{ErrorBody, Prepare};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
-use node_cluster::ClusterState;
+use node_cluster::{ClusterFeature, ClusterState};
 use node_env::injected_bug;
 
 use crate::failure;
 use crate::statement::{Statement, check_keyspace};
-use crate::statement_id::{IdOwners, StatementId, fingerprint, retyped_id, statement_id};
+use crate::statement_id::{
+    IdOwners, StatementId, fingerprint, follower_id, retyped_id, statement_id,
+};
 
 /// The most earlier statements that a connection or a batch remembers.
 const EARLIER_MAX: usize = 32;
@@ -35,9 +37,20 @@ pub(crate) struct RecentStatements {
     insertions: u64,
     /// The lookups since the last sampled one.
     unsampled: u8,
+    /// Whether they are those of a follower. Nobody else finds the statements that were planned for one.
+    is_follower: bool,
 }
 
 impl RecentStatements {
+    /// For a session that may be a follower's.
+    #[inline]
+    pub(crate) fn new(is_follower: bool) -> Self {
+        Self {
+            is_follower,
+            ..Self::default()
+        }
+    }
+
     /// The statement with this id, if it is known and its tables did not change.
     #[inline]
     pub(crate) fn current(
@@ -74,6 +87,9 @@ impl RecentStatements {
             Some(statement) if self.unsampled != 0 && statement.is_current(state) => statement,
             _ => cache.current(state, &id)?,
         };
+        if statement.is_for_follower && !self.is_follower {
+            return Err(ErrorBody::unprepared(&id));
+        }
         self.last = Some((id, statement));
         Ok(())
     }
@@ -185,8 +201,35 @@ impl StatementCache {
         }
     }
 
+    /// As [`StatementCache::prepare`], for a session that may be a follower's. Its writes have plans and ids of their own.
+    pub(crate) fn prepare_for(
+        &self,
+        state: &ClusterState,
+        used: Option<&str>,
+        prepare: Prepare<'_>,
+        is_follower: bool,
+    ) -> Result<(StatementId, Arc<Statement>), ErrorBody> {
+        // Drivers demand the same id from all nodes, so also from those of an older release.
+        if is_follower && state.feature_enabled(ClusterFeature::StandbyTables) {
+            check_keyspace(state, prepare.keyspace)?;
+            let (keyspace, text) = (prepare.keyspace.or(used), prepare.text);
+            let mut statement = Statement::plan_for(state, keyspace, text, true)?;
+            if statement.is_for_follower {
+                let fingerprint = fingerprint(keyspace, text);
+                let ordinary = if statement.binds_retyped(state) {
+                    retyped_id(fingerprint, &statement.markers)
+                } else {
+                    statement_id(keyspace, text)
+                };
+                statement.fingerprint = Some(fingerprint);
+                return Ok((follower_id(fingerprint, ordinary), Arc::new(statement)));
+            }
+        }
+        self.prepare(state, used, prepare)
+    }
+
     /// The statement of a PREPARE and its id, planned unless it is at hand; `used` is the keyspace of the session.
-    pub(crate) fn prepare(
+    fn prepare(
         &self,
         state: &ClusterState,
         used: Option<&str>,

@@ -43,6 +43,13 @@ pub(crate) fn retyped_id(fingerprint: Fingerprint, markers: &[Variable]) -> Stat
     hash.finalize().into()
 }
 
+/// The id of a write that was planned for a follower, given the one that it has for other sessions.
+pub(crate) fn follower_id(fingerprint: Fingerprint, ordinary: StatementId) -> StatementId {
+    // No text begins with such a byte.
+    let hash = Md5::new().chain_update([0xfd]).chain_update(fingerprint);
+    hash.chain_update(ordinary).finalize().into()
+}
+
 /// Tells apart statements with one id.
 pub(crate) type Fingerprint = [u8; 32];
 

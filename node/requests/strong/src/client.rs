@@ -218,6 +218,11 @@ impl StrongClient {
         self.service.local.state()
     }
 
+    /// The most bytes of a commit log frame of this node.
+    pub(crate) fn frame_bytes_max(&self) -> usize {
+        self.service.local.batch_max()
+    }
+
     pub(crate) fn clock(&self) -> &NodeClock {
         &self.service.clock
     }

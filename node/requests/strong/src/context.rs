@@ -39,6 +39,11 @@ pub(crate) const TICK_MILLIS: u64 = 50;
 /// What the rows around an entry take of its frame, at most.
 const ENTRY_OVERHEAD: usize = 2 << 10;
 
+/// The most bytes of an entry, given those of a commit log frame.
+pub(crate) fn entry_bytes_in(frame: usize) -> usize {
+    frame.saturating_sub(ENTRY_OVERHEAD).min(ENTRY_BYTES_MAX)
+}
+
 /// Work that took more than one turn.
 pub(crate) enum Completed {
     Read(Box<CompletedRead>),
@@ -205,8 +210,7 @@ impl Context {
 
     /// The most bytes of an entry that this shard can store.
     pub(crate) fn entry_bytes_max(&self) -> usize {
-        let frame = self.replica.store().batch_max();
-        frame.saturating_sub(ENTRY_OVERHEAD).min(ENTRY_BYTES_MAX)
+        entry_bytes_in(self.replica.store().batch_max())
     }
 
     /// Sends to a member, unless the tablet does not name it yet or any more.

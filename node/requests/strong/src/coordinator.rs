@@ -3,6 +3,7 @@
 pub(crate) mod attempt_bytes;
 pub(crate) mod drain;
 pub(crate) mod lock_set;
+mod record_sizes;
 pub(crate) mod recoveries;
 mod requests;
 
@@ -29,9 +30,8 @@ use crate::coordinator::lock_set::{LockSet, Use, reads_of, short_read};
 use crate::coordinator::requests::{Access, Requests, Resolver, reads_too_large};
 use crate::operation::{Evaluation, Operation, Outcome};
 use crate::tablet_time::{hides_cells, second_of};
-use crate::transaction::step::{
-    READ_BYTES_MAX, READS_MAX, TRANSACTION_PARTITIONS_MAX, TRANSACTION_WRITE_BYTES_MAX, bytes_of,
-};
+use crate::transaction::limits::TransactionLimits;
+use crate::transaction::step::{READS_MAX, bytes_of};
 
 /// A commit does not begin with less time left, or with less than an eighth of a shorter timeout,
 /// because its outcome would be unknown.
@@ -66,13 +66,17 @@ fn check_limit(count: usize, max: usize, unit: &'static str) -> Result<(), Inter
     if count <= max {
         return Ok(());
     }
-    let cause = WriteCause::TransactionTooLarge(length_u32(max), unit);
-    Err(Interrupted::Failed(WriteError::Rejected(cause)))
+    Err(too_large(max, unit))
 }
 
-fn check_read_bytes(bytes: usize) -> Result<(), Interrupted> {
-    if bytes > READ_BYTES_MAX {
-        return Err(Interrupted::Failed(reads_too_large()));
+fn too_large(max: usize, unit: &'static str) -> Interrupted {
+    let cause = WriteCause::TransactionTooLarge(length_u32(max), unit);
+    Interrupted::Failed(WriteError::Rejected(cause))
+}
+
+fn check_read_bytes(bytes: usize, limits: TransactionLimits) -> Result<(), Interrupted> {
+    if bytes > limits.read_bytes() {
+        return Err(Interrupted::Failed(reads_too_large(limits)));
     }
     Ok(())
 }
@@ -105,17 +109,24 @@ impl Transaction {
                 resolver,
                 context,
                 timeout,
+                limits: TransactionLimits::Ordinary,
                 queue_max: None,
                 confirms: false,
                 is_forwarded: false,
                 accesses: Vec::new(),
-                bytes_left: Cell::new(READ_BYTES_MAX),
+                bytes_left: Cell::new(TransactionLimits::Ordinary.read_bytes()),
                 time: Cell::new(WriteTime::MIN),
                 error: RefCell::default(),
             },
             held: Vec::new(),
             read_bytes: 0,
         }
+    }
+
+    /// Replaces the ordinary limits, before the first lock.
+    pub fn set_limits(&mut self, limits: TransactionLimits) {
+        self.requests.limits = limits;
+        self.requests.bytes_left.set(limits.read_bytes());
     }
 
     /// Why an attempt that has had no effect has ended.
@@ -204,7 +215,7 @@ impl Transaction {
         // The leader has released the lock.
         self.held.clear();
         self.requests.accesses.clear();
-        self.requests.bytes_left.set(READ_BYTES_MAX);
+        (self.requests.bytes_left).set(self.requests.limits.read_bytes());
         (self.requests.confirms, self.read_bytes) = (false, 0);
         let (results, now) = (results?, self.second());
         let mut reads = locks.reads.iter().zip(&results);
@@ -277,7 +288,7 @@ impl Transaction {
                 }
             }
         }
-        check_read_bytes(self.read_bytes)?;
+        check_read_bytes(self.read_bytes, self.requests.limits)?;
         let client = &self.requests.resolver.client;
         client.note(|| format!("Partitions locked and read: {}", self.held.len()));
         Ok(results)
@@ -317,7 +328,11 @@ impl Transaction {
                         reads,
                     },
                 );
-                check_limit(accesses.len(), TRANSACTION_PARTITIONS_MAX, "partitions")?;
+                check_limit(
+                    accesses.len(),
+                    self.requests.limits.partitions(),
+                    "partitions",
+                )?;
                 new.push(partition);
             }
         }
@@ -344,28 +359,34 @@ impl Transaction {
                 let (_, rows) = found.push_mut(result?);
                 bytes += bytes_of(rows);
             }
-            check_read_bytes(bytes)?;
+            check_read_bytes(bytes, self.requests.limits)?;
         }
         Ok(found)
     }
 
     /// The write for each lock.
     fn divide(&self, mutations: Vec<Mutation>) -> Vec<Option<Vec<Mutation>>> {
-        let mut writes = vec![None; self.held.len()];
+        let requests = &self.requests;
+        let mut writes = vec![None; requests.accesses.len()];
         for mutation in mutations {
             let (table, token) = (mutation.table, mutation.token);
             let partition = Partition { table, token };
-            let mode = self.requests.access(partition).mode;
-            assert_eq!(mode, Mode::Exclusive, "{partition:?} is only read");
-            let mut locks = self.held.iter().zip(&mut writes);
-            let Some((_, write)) = locks.find(|((one, _), _)| *one == partition) else {
+            let found = (requests.position(partition))
+                .and_then(|at| requests.accesses.get(at).zip(writes.get_mut(at)));
+            let Some((access, write)) = found else {
                 unreachable!("{partition:?} is not locked")
             };
+            assert_eq!(access.mode, Mode::Exclusive, "{partition:?} is only read");
             write
                 .get_or_insert_with(|| Vec::with_capacity(1))
                 .push(mutation);
         }
-        writes
+        // The accesses are sorted, but the locks of views follow those of base tables.
+        let locked = self.held.iter().map(|(partition, _)| *partition);
+        if locked.clone().eq(requests.partitions()) {
+            return writes;
+        }
+        Vec::from_iter(locked.map(|one| writes.get_mut(requests.position(one)?)?.take()))
     }
 
     /// With one replica, clients are used to reading their writes at ONE.
@@ -383,7 +404,8 @@ impl Transaction {
         awaits_apply: bool,
     ) -> Result<(), Interrupted> {
         let bytes = mutations.iter().map(Mutation::encoded_len).sum();
-        check_limit(bytes, TRANSACTION_WRITE_BYTES_MAX, "bytes of writes")?;
+        let limits = self.requests.limits;
+        check_limit(bytes, limits.write_bytes(), "bytes of writes")?;
         AttemptBytes::update(|sum| sum + bytes);
         let (writes, mut held) = (self.divide(mutations), std::mem::take(&mut self.held));
         let archive_time = held
@@ -393,6 +415,11 @@ impl Transaction {
             grant.archive_time = archive_time;
         }
         let client = &self.requests.resolver.client;
+        // A follower would try again for ever, unless it is told to divide its batch.
+        let exceeded = match limits {
+            TransactionLimits::Ordinary => None,
+            TransactionLimits::Follower => record_sizes::exceeded_by(client, &held, &writes),
+        };
         match commit(&self.requests, held, writes).await {
             Attempt::Read => client.note(|| "Confirmed the reads of the transaction".to_owned()),
             Attempt::Written => client.note(|| "Committed the transaction in one phase".to_owned()),
@@ -407,7 +434,15 @@ impl Transaction {
             Attempt::Failed => return Err(self.interruption()),
             Attempt::Aborted => {
                 drop(self.finish(Decision::Abort));
-                return Err(self.interruption());
+                return Err(match (self.interruption(), exceeded) {
+                    (
+                        Interrupted::Failed(WriteError::Overloaded(
+                            WriteCause::TooManyTransactions,
+                        )),
+                        Some(max),
+                    ) => too_large(max, "bytes in one tablet"),
+                    (other, _) => other,
+                });
             }
             Attempt::Unknown => {
                 let error = self

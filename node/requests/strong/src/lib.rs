@@ -88,6 +88,7 @@ pub use operation::{
     Evaluation, FlushRequest, FrozenLog, LogEnd, MergeRequest, Operation, Outcome, Standing,
 };
 pub use tablet_time::ReadTime;
+pub use transaction::limits::TransactionLimits;
 pub use transaction::report::{ReportedPartition, TransactionReport};
 pub use transaction::shared::{LockWait, NodeTransactions};
 pub use transaction::step::{

@@ -18,10 +18,11 @@ use node_transactions::{
 use crate::context::{Context, TICK_MILLIS};
 use crate::handle::Request;
 use crate::operation::{Operation, Outcome, Refusal, Response};
-use crate::participant::record_budget::{RecordBudget, group_bytes_max};
+use crate::participant::record_budget::RecordBudget;
 use crate::request::schema_time;
 use crate::transaction::records::{
-    CommittedWrite, RECORD_OVERHEAD, RecordChange, Records, WriteIntent, prepared_bytes,
+    CommittedWrite, RECORD_OVERHEAD, RecordChange, Records, WriteIntent, group_bytes_max,
+    prepared_bytes,
 };
 use crate::transaction::shared::{LockWait, short_key};
 use crate::transaction::step::{Lock, Step, StepOutcome, only_key};
@@ -446,6 +447,15 @@ impl Participant {
         })
     }
 
+    /// No encoding of the record is longer.
+    fn bytes_with_partitions(
+        &self,
+        id: TransactionId,
+        prepared: &Prepared<Arc<WriteIntent>>,
+    ) -> usize {
+        prepared_bytes(prepared) + self.budget.partitions_bytes(id, &prepared.partitions)
+    }
+
     fn prepare(
         &mut self,
         request: &Request,
@@ -453,8 +463,9 @@ impl Participant {
         prepared: Prepared<Arc<WriteIntent>>,
         cx: &Context,
     ) -> Action {
-        let (token, bytes, mut ticket) = (request.token, prepared_bytes(&prepared), grant.ticket);
-        let group_max = group_bytes_max(cx);
+        let (token, mut ticket) = (request.token, grant.ticket);
+        let bytes = self.bytes_with_partitions(id, &prepared);
+        let group_max = group_bytes_max(cx.entry_bytes_max());
         if bytes > group_max {
             let cause = WriteCause::EntryTooLarge(bytes, group_max);
             return fail(WriteError::Rejected(cause));
@@ -493,7 +504,7 @@ impl Participant {
     fn log(&mut self, change: RecordChange, cx: &Context) -> LoggedChange {
         let (token, id) = (change.token, change.id);
         let (time, bytes) = match &change.command {
-            Command::Prepare(prepared) => (prepared.time, prepared_bytes(prepared)),
+            Command::Prepare(prepared) => (prepared.time, self.bytes_with_partitions(id, prepared)),
             Command::Resolve(Decision::Commit(time))
                 if !injected_bug!(cx.bugs, CommitKeepsWriteTime) =>
             {

@@ -4,6 +4,7 @@
 
 pub(crate) mod encoding;
 pub(crate) mod injection_points;
+pub(crate) mod limits;
 pub(crate) mod overdue;
 pub(crate) mod records;
 pub(crate) mod report;

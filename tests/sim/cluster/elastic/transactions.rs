@@ -3,6 +3,7 @@
 mod batches;
 mod commits;
 mod expiry;
+mod follower;
 mod forwarded;
 mod one_partition;
 mod procedures;

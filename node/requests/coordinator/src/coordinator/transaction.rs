@@ -12,7 +12,7 @@ use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterFeature;
 use node_env::Deadline;
 use node_replica::{RequestContext, ShardView, WriteError};
-use node_strong::{Evaluation, ForwardedRequest, LockSet};
+use node_strong::{Evaluation, ForwardedRequest, LockSet, TransactionLimits};
 
 use super::Coordinator;
 use crate::paxos::CasError;
@@ -29,6 +29,8 @@ pub struct TransactionOptions {
     pub waited: Duration,
     /// Whether the response also waits until the leaders have applied the writes, as that to a plain write does.
     pub awaits_apply: bool,
+    /// How large it may be. One with lookups always has the ordinary limits.
+    pub limits: TransactionLimits,
 }
 
 impl Coordinator {
@@ -144,7 +146,12 @@ impl Coordinator {
             };
             if lookups.is_empty() {
                 return writer
-                    .transact(&locks, context, options.awaits_apply, body)
+                    .transact(
+                        (&locks, options.limits),
+                        context,
+                        options.awaits_apply,
+                        body,
+                    )
                     .await;
             }
             let locks = (&locks, lookups.as_slice());

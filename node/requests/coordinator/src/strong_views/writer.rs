@@ -9,7 +9,9 @@ use cql_schema::Table;
 use cql_types::{TableId, Token, WriteTime};
 use node_env::{Deadline, NodeClock};
 use node_replica::{LocalShards, RequestContext, Route, WriteCause, WriteError};
-use node_strong::{Interrupted, LockSet, Operation, Outcome, StrongClient, Transaction};
+use node_strong::{
+    Interrupted, LockSet, Operation, Outcome, StrongClient, Transaction, TransactionLimits,
+};
 
 use super::changes::{ViewChanges, Violation, check_rebuilt, read_of_old_rows};
 use super::lookups::Lookups;
@@ -43,12 +45,13 @@ impl StrongViewWriter {
     /// Runs a transaction on base tables. `evaluate` returns at most one mutation for each partition.
     pub(crate) async fn transact<T>(
         &self,
-        locks: &LockSet,
+        (locks, limits): (&LockSet, TransactionLimits),
         context: RequestContext,
         awaits_apply: bool,
         mut evaluate: impl FnMut(Vec<ReadResult>) -> (T, Vec<Mutation>),
     ) -> Result<T, WriteError> {
         let body = async |transaction: &mut Transaction| {
+            transaction.set_limits(limits);
             let (result, mutations) = evaluate(transaction.lock_or_confirm(locks).await?);
             Ok(Evaluated {
                 result,

@@ -104,13 +104,15 @@ enum Added {
 impl BatchBinder {
     #[inline]
     pub(super) fn new(
-        writing: WriteExecution,
+        mut writing: WriteExecution,
         plans: Rc<PlanCache>,
         offload: Rc<OffloadQueue>,
         session: &Session,
         batch: &Batch<'_>,
         context: BindContext,
     ) -> Self {
+        let is_follower = session.caller.follower.is_some();
+        writing.reply.is_follower = is_follower;
         let mut writes = Writes::default();
         writes.uses_fast_paths = writing.coordinator.fast_paths().is_enabled();
         let client_time = batch.now.map(|now| Seconds(now.into()));
@@ -125,7 +127,7 @@ impl BatchBinder {
             client_time,
             writes,
             drafts: Vec::new(),
-            recent: RecentStatements::default(),
+            recent: RecentStatements::new(is_follower),
             plans,
             bypasses_plans: false,
             kind: batch.kind,
@@ -246,7 +248,9 @@ impl BatchBinder {
         let (statement, parameterized) = match one.source {
             StatementSource::Text(text) => {
                 let has_values = !one.values.is_empty();
-                let found = if self.bypasses_plans {
+                let found = if caller.follower.is_some() {
+                    Planned::for_follower(state, keyspace, text)
+                } else if self.bypasses_plans {
                     Planned::exact(state, keyspace, text)
                 } else {
                     // An event for each statement would crowd the others out of a trace.
@@ -290,7 +294,7 @@ impl BatchBinder {
             Some((_, literals)) => MarkerValues::Literals(literals),
             None => MarkerValues::new(&one.values, &statement.markers).map_err(failed)?,
         };
-        note_timestamp(recorder, plan);
+        note_timestamp(recorder, plan)?;
         if plan.table().is_strongly_consistent && self.client_time.take().is_some() {
             self.writing.reply.warnings.push(IGNORED_NOW.to_owned());
         }
@@ -442,8 +446,15 @@ impl BatchBinder {
 }
 
 #[inline]
-fn note_timestamp(recorder: &Recorder, plan: &WritePlan) {
+fn note_timestamp(recorder: &Recorder, plan: &WritePlan) -> Result<(), ErrorBody> {
     if plan.has_timestamp() {
+        // Only a follower has such a plan, and this batch would lose its order.
+        if plan.table().is_strongly_consistent {
+            return Err(failure::invalid(
+                "USING TIMESTAMP on a strongly consistent table needs a logged batch that begins with the follower's positions",
+            ));
+        }
         recorder.note_use(plan.table().id, Use::Timestamp);
     }
+    Ok(())
 }

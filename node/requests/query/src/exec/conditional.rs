@@ -12,7 +12,9 @@ use cql_protocol::{
 };
 use cql_schema::{Schema, Table};
 use cql_types::{CqlType, Uuid};
-use node_coordinator::{CasError, CasOptions, CasOutcome, LogPosition, TransactionOptions};
+use node_coordinator::{
+    CasError, CasOptions, CasOutcome, LogPosition, TransactionLimits, TransactionOptions,
+};
 
 use super::conditional_batch;
 use super::outcome::{Outcome, awaited_by_conversions};
@@ -46,7 +48,7 @@ impl Conditionals {
         }
     }
 
-    fn applied_column(&self, table: &Table) -> Rc<ColumnsMetadata> {
+    pub(super) fn applied_column(&self, table: &Table) -> Rc<ColumnsMetadata> {
         let mut last = self.applied.borrow_mut();
         last.take_if(|(version, _)| *version != table.version);
         let (_, columns) = last.get_or_insert_with(|| {
@@ -179,6 +181,7 @@ fn run_transaction(
         timeout: first.timeout.or(writing.reply.options.timeout),
         waited: writing.reply.options.waited(),
         awaits_apply: true,
+        limits: TransactionLimits::Ordinary,
     };
     let others = std::mem::take(&mut first.others);
     let parts = Rc::<[_]>::from_iter([first].into_iter().chain(others));

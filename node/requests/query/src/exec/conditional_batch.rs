@@ -7,7 +7,6 @@ use cql_plan::BoundConditional;
 use cql_protocol::{ErrorBody, WriteType};
 use node_coordinator::{LockSet, WriteCause, WriteError};
 
-use super::batch_limits::check_batch;
 use super::write::WriteExecution;
 use crate::failure;
 
@@ -28,12 +27,7 @@ pub(super) fn admit(
         .coordinator
         .check_clock(parts.iter().map(|part| part.table.id))
         .map_err(failure::clock)?;
-    let warnings = check_batch(
-        &mutations,
-        WriteType::Cas,
-        &writing.state.schema,
-        &writing.limits,
-    )?;
+    let warnings = writing.check_batch(&mutations, WriteType::Cas)?;
     writing.reply.warnings.extend(warnings);
     writing.reply.is_limited = true;
     writing.check_limits(&mutations)

@@ -22,6 +22,7 @@ use super::ddl::DdlExecutor;
 use super::describe::{DescribeRequest, Page};
 use super::execution::Execution;
 use super::feed::FeedPoll;
+use super::follower_batch::FollowerBatch;
 use super::forwarded::ForwardedTransactions;
 use super::offload::OffloadQueue;
 use super::outcome::Outcome;
@@ -173,10 +174,13 @@ impl Executor {
         check_keyspace(&state, parameters.keyspace).inspect_err(rejected)?;
         let has_values = !parameters.values.is_empty();
         let note = |activity: &'static str| self.coordinator.note(|| activity.to_owned());
-        let mut planned = self
-            .plans
-            .plan(&state, keyspace, query.text, has_values, note)
-            .inspect_err(rejected)?;
+        let planned = match session.caller.follower {
+            None => self
+                .plans
+                .plan(&state, keyspace, query.text, has_values, note),
+            Some(_) => Planned::for_follower(&state, keyspace, query.text),
+        };
+        let mut planned = planned.inspect_err(rejected)?;
         if planned.statement.unready_code().is_some() && planned.literals.is_some() {
             // A statement that is bound later needs the places of its own text for its errors.
             planned = Planned::exact(&state, keyspace, query.text).inspect_err(rejected)?;
@@ -280,6 +284,16 @@ impl Executor {
         let state = self.coordinator.state();
         check_keyspace(&state, batch.keyspace)?;
         let (writing, plans) = (self.writing(state, reply), Rc::clone(&self.plans));
+        if session.caller.follower.is_some() && FollowerBatch::is_one(&writing, session, batch)? {
+            let (sync, shared) = (&self.schema_sync, &self.conditionals);
+            return Ok(FollowerBatch::begin(
+                writing,
+                session,
+                batch,
+                context,
+                (sync, shared),
+            ));
+        }
         let binder = BatchBinder::new(
             writing,
             plans,
@@ -315,7 +329,12 @@ impl Executor {
         let (id, statement) = self
             .clients
             .statements
-            .prepare(&state, session.keyspace.as_deref(), prepare)
+            .prepare_for(
+                &state,
+                session.keyspace.as_deref(),
+                prepare,
+                session.caller.follower.is_some(),
+            )
             .inspect_err(|error| session.caller.audit_denial(prepare.text, error))
             .inspect_err(rejected)?;
         session

@@ -73,7 +73,7 @@ enum Parsed {
 impl Parser {
     fn parse(&self, frame: &Frame) -> Result<Parsed, ErrorBody> {
         let request = Request::decode(frame).map_err(|error| ErrorBody::from(&error))?;
-        let keyspace = self.keyspace.as_deref();
+        let (keyspace, is_follower) = (self.keyspace.as_deref(), self.caller.follower.is_some());
         match &request {
             Request::Query(query) => {
                 let parameters = &query.parameters;
@@ -81,14 +81,14 @@ impl Parser {
                 let keyspace = parameters.keyspace.or(keyspace);
                 self.bind(
                     &Arc::new(
-                        Statement::plan(&self.state, keyspace, query.text)
+                        Statement::plan_for(&self.state, keyspace, query.text, is_follower)
                             .inspect_err(|error| self.caller.audit_denial(query.text, error))?,
                     ),
                     parameters,
                 )
             }
             Request::Execute(execute) => {
-                let mut recent_statements = RecentStatements::default();
+                let mut recent_statements = RecentStatements::new(is_follower);
                 let statement =
                     recent_statements.current(&self.statements, &self.state, execute.id)?;
                 self.bind(statement, &execute.parameters)
@@ -96,7 +96,7 @@ impl Parser {
             Request::Prepare(prepare) => {
                 let (id, statement) = self
                     .statements
-                    .prepare(&self.state, keyspace, *prepare)
+                    .prepare_for(&self.state, keyspace, *prepare, is_follower)
                     .inspect_err(|error| self.caller.audit_denial(prepare.text, error))?;
                 self.caller.admit_prepare(&statement, &self.state)?;
                 Ok(Parsed::Prepare(id, statement))

@@ -21,7 +21,7 @@ use futures_util::future::LocalBoxFuture;
 use node_auth::GuardrailCheck;
 use node_coordinator::{
     CasError, Coordinator, Evaluation, LockSet, ShardView, TRANSACTION_PARTITIONS_MAX,
-    TRANSACTION_WRITE_BYTES_MAX, TransactionOptions,
+    TRANSACTION_WRITE_BYTES_MAX, TransactionLimits, TransactionOptions,
 };
 
 use super::execution::Execution;
@@ -265,6 +265,7 @@ impl TransactionRequest {
             timeout: writing.reply.options.timeout,
             waited: writing.reply.options.waited(),
             awaits_apply: false,
+            limits: TransactionLimits::Ordinary,
         };
         let on_leader = match self.for_leader(&writing.state, &writing.clients) {
             Some((table, update)) => {

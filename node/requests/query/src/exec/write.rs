@@ -100,6 +100,7 @@ impl Execution<'_> {
         reply.warnings.extend(self.time_warning());
         reply.options.timeout = writes.timeout.or(self.caller.timeout);
         (reply.is_limited, reply.is_counter) = (writes.is_limited, writes.is_counter);
+        reply.is_follower = self.caller.follower.is_some();
         reply.bypasses_guardrails = writes.is_limited && statement.bypasses_guardrails();
         self.caller
             .check_write_wait(&mut reply.options, writes.is_counter)?;
@@ -122,6 +123,7 @@ impl Execution<'_> {
         reply.options.timeout = bound.timeout.or(self.caller.timeout);
         self.caller
             .check_wait(&mut reply.options, |node| node.cas_timeout())?;
+        reply.is_follower = self.caller.follower.is_some();
         reply.bypasses_guardrails = statement.bypasses_guardrails();
         reply.rights.clone_from(&self.caller.rights);
         let mut plans = statement.plans().iter();
@@ -224,7 +226,7 @@ impl WriteExecution {
             } else {
                 self.reply.kind
             };
-            let warnings = check_batch(mutations, kind, &self.state.schema, &self.limits)?;
+            let warnings = self.check_batch(mutations, kind)?;
             // A write that reads first is admitted again, and must not get these twice.
             self.reply.warnings.retain(|one| one == IGNORED_NOW);
             self.reply.warnings.extend(warnings);
@@ -238,9 +240,35 @@ impl WriteExecution {
         Ok(())
     }
 
+    /// Whether a follower writes the stored rows of its source, or its positions. The rules for new writes are not for those.
+    #[inline]
+    fn has_stored_rows(&self, mutations: &[Mutation]) -> bool {
+        self.reply.is_follower
+            && mutations.iter().all(|one| {
+                let table = self.state.schema.table_by_id(one.table);
+                table.is_some_and(|table| table.is_followed() || table.is_standby_positions())
+            })
+    }
+
+    /// Checks a batch against the thresholds of its size, and returns its warnings.
+    #[inline]
+    pub(super) fn check_batch(
+        &self,
+        mutations: &[Mutation],
+        kind: WriteType,
+    ) -> Result<Vec<String>, ErrorBody> {
+        if self.has_stored_rows(mutations) {
+            return Ok(Vec::new());
+        }
+        check_batch(mutations, kind, &self.state.schema, &self.limits)
+    }
+
     /// Checks a write against guardrails and rate limits.
     #[cold]
     pub(super) fn check_limits(&mut self, mutations: &[Mutation]) -> Result<(), ErrorBody> {
+        if self.has_stored_rows(mutations) {
+            return Ok(());
+        }
         let (policy, schema) = (self.clients.policy.load(), &self.state.schema);
         let mut check = GuardrailCheck {
             guardrails: &policy.guardrails,

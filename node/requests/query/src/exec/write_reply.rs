@@ -31,6 +31,8 @@ pub(crate) struct WriteReply {
     pub(super) is_limited: bool,
     /// Whether the statement has `BYPASS LARGE_DATA_GUARDRAILS`.
     pub(super) bypasses_guardrails: bool,
+    /// Whether the session is a follower's.
+    pub(super) is_follower: bool,
     /// Whether the mutations are counter updates.
     pub(super) is_counter: bool,
     /// Whether the result of a condition shows masks instead of values.
@@ -55,6 +57,7 @@ impl WriteReply {
             warnings: Vec::new(),
             is_limited: false,
             bypasses_guardrails: false,
+            is_follower: false,
             is_counter: false,
             is_masked: false,
             hides_lengths: false,

@@ -19,7 +19,8 @@ use node_transactions::{
 use crate::client::StrongClient;
 use crate::coordinator::attempt_bytes::AttemptBytes;
 use crate::operation::{Operation, Outcome};
-use crate::transaction::step::{Lock, READ_BYTES_MAX, Step, StepOutcome, bytes_of};
+use crate::transaction::limits::TransactionLimits;
+use crate::transaction::step::{Lock, Step, StepOutcome, bytes_of};
 
 /// The time for a step that no client waits for. It outlasts an election.
 const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(2);
@@ -98,8 +99,8 @@ impl Participants for Resolver {
     }
 }
 
-pub(crate) fn reads_too_large() -> WriteError {
-    let max = length_u32(READ_BYTES_MAX);
+pub(crate) fn reads_too_large(limits: TransactionLimits) -> WriteError {
+    let max = length_u32(limits.read_bytes());
     WriteError::Rejected(WriteCause::TransactionTooLarge(max, "bytes of reads"))
 }
 
@@ -118,6 +119,7 @@ pub(crate) struct Requests {
     pub(crate) context: RequestContext,
     /// The time that the request had left when its first attempt began.
     pub(crate) timeout: Duration,
+    pub(crate) limits: TransactionLimits,
     /// It applies to the locks that are being taken; see [`LockSet::queue_max`](crate::LockSet::queue_max).
     pub(crate) queue_max: Option<NonZeroU8>,
     /// Whether the lock that is being taken [is the only step](Lock::confirms).
@@ -139,11 +141,17 @@ impl Requests {
         self.accesses.iter().map(|one| one.partition)
     }
 
+    /// The index of a partition's access.
+    pub(crate) fn position(&self, partition: Partition) -> Option<usize> {
+        let accesses = &self.accesses;
+        (accesses.binary_search_by_key(&partition, |one| one.partition)).ok()
+    }
+
     pub(crate) fn access(&self, partition: Partition) -> &Access {
-        let position = self
-            .accesses
-            .binary_search_by_key(&partition, |one| one.partition);
-        match position.ok().and_then(|at| self.accesses.get(at)) {
+        match self
+            .position(partition)
+            .and_then(|at| self.accesses.get(at))
+        {
             Some(access) => access,
             None => unreachable!("{partition:?} is no part of {:?}", self.resolver.id),
         }
@@ -189,7 +197,7 @@ impl Requests {
         match outcome.ok().and_then(Outcome::into_step) {
             Some(StepOutcome::Granted(grant, rows)) => {
                 // Rows whose lock is released again are dropped, so an attempt keeps no more than it may read.
-                AttemptBytes::update(|sum| (sum + bytes_of(&rows)).min(READ_BYTES_MAX));
+                AttemptBytes::update(|sum| (sum + bytes_of(&rows)).min(self.limits.read_bytes()));
                 self.time.set(self.time.get().max(grant.time));
                 Locked::Granted(grant, rows)
             }
@@ -242,7 +250,7 @@ impl Leaders for Requests {
         let bytes_max = if may_wait {
             self.bytes_left.get()
         } else {
-            READ_BYTES_MAX / self.accesses.len()
+            self.limits.read_bytes() / self.accesses.len()
         };
         let millis = |time: Duration| u32::try_from(time.as_millis()).unwrap_or(u32::MAX);
         let remaining = deadline.remaining();
@@ -262,7 +270,7 @@ impl Leaders for Requests {
             Err(WriteError::Unreachable(WriteCause::NoLeader)) if may_wait => {
                 Err(WriteError::Unreachable(WriteCause::LockTimeout))
             }
-            Ok(Outcome::Step(StepOutcome::Busy)) if may_wait => Err(reads_too_large()),
+            Ok(Outcome::Step(StepOutcome::Busy)) if may_wait => Err(reads_too_large(self.limits)),
             outcome => outcome,
         });
         if may_wait && let Locked::Granted(_, rows) = &locked {

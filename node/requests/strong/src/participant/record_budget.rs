@@ -9,24 +9,25 @@ use cql_types::length_usize;
 use node_transactions::{Partition, Record, TransactionId};
 
 use crate::context::Context;
-use crate::transaction::records::{Records, WriteIntent, partitions_bytes, record_bytes};
-
-/// The most bytes of the records of one group. Its snapshot has them all, and is one message.
-const GROUP_BYTES_MAX: usize = 4 << 20;
+use crate::transaction::records::{
+    Records, WriteIntent, group_bytes_max, partitions_bytes, record_bytes,
+};
 
 /// The records of the groups that a shard leads may take this part of what its memtables may.
 const SHARD_PART: u64 = 8;
 
-/// The snapshot must fit one commit log frame, beside the members of the group.
-pub(crate) fn group_bytes_max(cx: &Context) -> usize {
-    GROUP_BYTES_MAX.min(cx.entry_bytes_max() / 4 * 3)
+/// What the records of one transaction share.
+struct Shared {
+    partitions: Arc<[Partition]>,
+    /// The bytes of that list. Counting them for each record would take quadratic time.
+    bytes: usize,
+    records: usize,
 }
 
 pub(crate) struct RecordBudget {
     bytes: usize,
     shard_bytes: Rc<Cell<usize>>,
-    /// The partitions of each transaction, which its records share, and the number of those records.
-    transactions: BTreeMap<TransactionId, (Arc<[Partition]>, usize)>,
+    transactions: BTreeMap<TransactionId, Shared>,
 }
 
 impl RecordBudget {
@@ -49,7 +50,7 @@ impl RecordBudget {
     }
 
     pub(crate) fn has_room(&self, bytes: usize, cx: &Context) -> bool {
-        let group_max = group_bytes_max(cx);
+        let group_max = group_bytes_max(cx.entry_bytes_max());
         let shard_max = length_usize(cx.replica.store().memtable_bytes() / SHARD_PART);
         self.bytes + bytes <= group_max
             && self.shard_bytes.get() + bytes <= shard_max.max(2 * group_max)
@@ -57,27 +58,37 @@ impl RecordBudget {
 
     /// The partitions of a transaction that has a record already.
     pub(crate) fn partitions(&self, id: TransactionId) -> Option<&Arc<[Partition]>> {
-        self.transactions.get(&id).map(|(partitions, _)| partitions)
+        self.transactions.get(&id).map(|one| &one.partitions)
+    }
+
+    /// The bytes of the list of a transaction's partitions.
+    pub(crate) fn partitions_bytes(&self, id: TransactionId, partitions: &[Partition]) -> usize {
+        let known = self.transactions.get(&id);
+        known.map_or_else(|| partitions_bytes(partitions), |one| one.bytes)
     }
 
     pub(crate) fn add(&mut self, id: TransactionId, record: &Record<Arc<WriteIntent>>) {
         let mut bytes = record_bytes(record);
-        let (_, count) = self.transactions.entry(id).or_insert_with(|| {
-            bytes += partitions_bytes(record.partitions());
-            (Arc::clone(record.partitions()), 0)
+        let shared = self.transactions.entry(id).or_insert_with(|| Shared {
+            partitions: Arc::clone(record.partitions()),
+            bytes: partitions_bytes(record.partitions()),
+            records: 0,
         });
-        *count += 1;
+        if shared.records == 0 {
+            bytes += shared.bytes;
+        }
+        shared.records += 1;
         self.set_bytes(self.bytes + bytes);
     }
 
     pub(crate) fn remove(&mut self, id: TransactionId, record: &Record<Arc<WriteIntent>>) {
-        let Some((partitions, count)) = self.transactions.get_mut(&id) else {
+        let Some(shared) = self.transactions.get_mut(&id) else {
             unreachable!("the record of transaction {id} was never counted")
         };
         let mut bytes = record_bytes(record);
-        *count -= 1;
-        if *count == 0 {
-            bytes += partitions_bytes(partitions);
+        shared.records -= 1;
+        if shared.records == 0 {
+            bytes += shared.bytes;
             self.transactions.remove(&id);
         }
         self.set_bytes(self.bytes - bytes);

@@ -10,7 +10,7 @@ use node_replica::MessageError;
 use node_transactions::{Command, Decision, Mode, Partition, Prepared, Record, TransactionId};
 
 use crate::sized::{put_mutations, put_sized, take_partition_mutations, take_sized};
-use crate::transaction::step::TRANSACTION_PARTITIONS_MAX;
+use crate::transaction::limits::TransactionLimits;
 
 const PREPARED: u8 = 1;
 const COMMITTED: u8 = 2;
@@ -22,6 +22,14 @@ const SNAPSHOT_FORMAT: u8 = 1;
 
 /// What a record or its change takes at most, beside partitions and mutations.
 pub(crate) const RECORD_OVERHEAD: usize = 72;
+
+/// The most bytes of the records of one group. Its snapshot has them all, and is one message.
+const GROUP_BYTES_MAX: usize = 4 << 20;
+
+/// The snapshot must fit one commit log frame, beside the members of the group.
+pub(crate) fn group_bytes_max(entry_bytes_max: usize) -> usize {
+    GROUP_BYTES_MAX.min(entry_bytes_max / 4 * 3)
+}
 
 /// The write of a prepared transaction to one token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,19 +90,21 @@ pub(crate) fn partitions_bytes(partitions: &[Partition]) -> usize {
     by_table(partitions).map(|run| 20 + 8 * run.len()).sum()
 }
 
-/// No encoding of the record is longer.
-pub(crate) fn prepared_bytes(prepared: &Prepared<Arc<WriteIntent>>) -> usize {
-    let mutations = prepared.write.iter().flat_map(|write| &write.mutations);
-    let written: usize = mutations.map(|one| 4 + one.encoded_len()).sum();
-    RECORD_OVERHEAD + partitions_bytes(&prepared.partitions) + written
+/// No encoding of a record with these mutations is longer, apart from its partitions.
+pub(crate) fn write_bytes(mutations: &[Mutation]) -> usize {
+    let written: usize = mutations.iter().map(|one| 4 + one.encoded_len()).sum();
+    RECORD_OVERHEAD + written
 }
 
 /// No encoding of the record is longer, apart from its partitions.
+pub(crate) fn prepared_bytes(prepared: &Prepared<Arc<WriteIntent>>) -> usize {
+    write_bytes(prepared.write.as_ref().map_or(&[], |one| &one.mutations))
+}
+
+/// As [`prepared_bytes`], for any record.
 pub(crate) fn record_bytes(record: &Record<Arc<WriteIntent>>) -> usize {
     match record {
-        Record::Prepared(prepared) => {
-            prepared_bytes(prepared) - partitions_bytes(&prepared.partitions)
-        }
+        Record::Prepared(prepared) => prepared_bytes(prepared),
         Record::Committed(..) => RECORD_OVERHEAD,
     }
 }
@@ -104,8 +114,12 @@ pub(crate) fn put_partitions(out: &mut Vec<u8>, partitions: &[Partition]) {
     put_sized(out, |out| {
         for run in by_table(partitions) {
             out.extend(run.iter().take(1).flat_map(|one| one.table.0.as_bytes()));
-            let tokens = run.iter().flat_map(|one| one.token.0.to_le_bytes());
-            put_sized(out, |out| out.extend(tokens));
+            put_sized(out, |out| {
+                out.reserve(8 * run.len());
+                for one in run {
+                    out.extend_from_slice(&one.token.0.to_le_bytes());
+                }
+            });
         }
     });
 }
@@ -114,13 +128,13 @@ pub(crate) fn take_partitions(bytes: &mut &[u8]) -> Result<Arc<[Partition]>, Mes
     let (mut bytes, mut partitions) = (take_sized(bytes)?, Vec::new());
     while !bytes.is_empty() {
         let table = TableId(Uuid::from_u128(bytes.try_get_u128()?));
-        let mut tokens = take_sized(&mut bytes)?;
-        while !tokens.is_empty() {
-            let token = Token(tokens.try_get_i64_le()?);
-            partitions.push(Partition { table, token });
-        }
+        let (tokens, []) = take_sized(&mut bytes)?.as_chunks() else {
+            return Err(MessageError::Truncated);
+        };
+        let tokens = tokens.iter().map(|one| Token(i64::from_le_bytes(*one)));
+        partitions.extend(tokens.map(|token| Partition { table, token }));
     }
-    let is_valid = (1..=TRANSACTION_PARTITIONS_MAX).contains(&partitions.len());
+    let is_valid = (1..=TransactionLimits::Follower.partitions()).contains(&partitions.len());
     let partitions = is_valid.then(|| partitions.into());
     partitions.ok_or(MessageError::Inconsistent)
 }
