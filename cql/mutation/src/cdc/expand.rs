@@ -12,7 +12,7 @@ use smallvec::SmallVec;
 use super::key::list_key;
 use super::log_row::{Cell, LogRows, Operation, TRUE};
 use super::record::Record;
-use super::split::{named_rows, split_row, visit_stamps};
+use super::split::{has_content, named_rows, split_row, visit_stamps};
 use crate::clustering::ClusteringKey;
 use crate::codec::DecodeError;
 use crate::collection::{assemble_collection, is_key_as_written, put_len, put_part};
@@ -318,10 +318,6 @@ struct Image<'r> {
     now: Seconds,
     /// If it has only the columns of a write, the row of that write.
     written: Option<RowRef<'r>>,
-}
-
-fn has_content(row: RowRef<'_>) -> bool {
-    row.liveness().is_some() || row.cells().next().is_some()
 }
 
 fn operation_of(row: RowRef<'_>) -> Operation {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use cql_schema::{Preimage, Table};
 use cql_types::{PartitionKey, Seconds, WriteTime};
 
-use super::split::named_rows;
+use super::split::{has_content, named_rows};
 use crate::clustering::{ClusteringKey, Slice, Slices};
 use crate::conditional::{ConditionError, ConditionalResult, ConditionalUpdate};
 use crate::read::{
@@ -17,13 +17,23 @@ use crate::row::{Liveness, RowBuilder, RowRef};
 use crate::update::PartitionUpdate;
 use crate::update::capture::OldRows;
 
-/// Whether an update deletes the only row of its partition.
+/// Whether an update deletes the only row of its partition, and that has a pre-image.
 fn deletes_only_row(table: &Table, update: &PartitionUpdate) -> bool {
-    update.deletion.is_some() && table.clustering().is_empty()
+    update.deletion.is_some()
+        && table.clustering().is_empty()
+        && table.options.cdc.preimage != Preimage::Off
 }
 
+/// A deletion has no post-image, so without pre-images even the largest row can be deleted.
+fn has_image(table: &Table, row: RowRef<'_>) -> bool {
+    table.options.cdc.preimage != Preimage::Off || row.deletion().is_none() || has_content(row)
+}
+
+/// The rows of an update that have an image.
 fn written_rows(table: &Table, update: &PartitionUpdate) -> impl Iterator<Item = Slice> {
-    let rows = update.rows.iter().map(|(key, _)| Slice::row(key));
+    let rows = update.rows.iter();
+    let rows = rows.filter(|(_, row)| has_image(table, row.as_ref()));
+    let rows = rows.map(|(key, _)| Slice::row(key));
     rows.chain(deletes_only_row(table, update).then(|| Slice::row(&[])))
 }
 
@@ -75,7 +85,9 @@ pub fn old_rows(table: &Table, update: &PartitionUpdate, found: &ReadResult) -> 
     let is_written = |key: &[u8]| {
         let rows = &update.rows;
         let found = rows.binary_search_by(|(one, _)| one.as_bytes().cmp(key));
-        found.is_ok() || deletes_only_row(table, update)
+        let row = found.ok().and_then(|index| rows.get(index));
+        row.is_some_and(|(_, row)| has_image(table, row.as_ref()))
+            || deletes_only_row(table, update)
     };
     let rows = found.iter().filter_map(|one| {
         let (key, row) = one.clustering.zip(one.row)?;
@@ -100,18 +112,21 @@ pub fn widen<'u>(table: &Table, conditional: &'u ConditionalUpdate) -> Cow<'u, R
 }
 
 fn widened(table: &Table, conditional: &ConditionalUpdate) -> ReadCommand {
-    let mut read = conditional.read.clone();
-    read.columns = image_columns(table, &conditional.update);
+    let (mut read, update) = (conditional.read.clone(), &conditional.update);
+    let mut slices = Vec::from_iter(written_rows(table, update));
+    if slices.is_empty() && update.static_row.is_none() && !conditional.has_dependent_changes() {
+        return read;
+    }
+    read.columns = image_columns(table, update);
     for number in conditional.read.columns.iter() {
         read.columns.insert(number);
     }
-    if read.statics != Statics::Skip || conditional.update.static_row.is_some() {
+    if read.statics != Statics::Skip || update.static_row.is_some() {
         read.statics = Statics::StandAlone;
         for column in table.statics() {
             read.columns.insert(column.number);
         }
     }
-    let mut slices = Vec::from_iter(written_rows(table, &conditional.update));
     if !slices.is_empty() {
         // A condition on static columns reads any one row, for which the written ones stand in.
         if read.row_limit.take().is_none() {

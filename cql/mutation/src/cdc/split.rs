@@ -23,6 +23,11 @@ pub(super) fn named_rows(
     statics.chain(rows.map(|(key, row)| (Some(key), row.as_ref())))
 }
 
+/// Whether a written row has more than its deletion.
+pub(super) fn has_content(row: RowRef<'_>) -> bool {
+    row.liveness().is_some() || row.cells().next().is_some()
+}
+
 /// Calls `visit` with the logged time and the TTL of each marker, deletion and cell.
 pub(super) fn visit_stamps(row: RowRef<'_>, mut visit: impl FnMut(WriteTime, u32)) {
     if let Some(marker) = row.liveness() {
