@@ -24,7 +24,7 @@ pub use crate::update::capture::{Capture, OldRows};
 pub use expand::ExpandError;
 pub use feed_page::FeedPage;
 pub use images::{evaluate, narrow, old_rows, read_for_images, widen};
-pub use key::{FeedKey, list_key, list_path};
+pub use key::{FeedKey, assemble_list_keys, list_key, list_path};
 pub use log_page::LogPage;
 pub use merge::{MergedRecords, RecordMerge};
 pub use position::{FeedPosition, PositionError, oldest_kept};

@@ -100,6 +100,36 @@ async fn the_extensions_of_transactions_wait_for_their_feature() {
     }
 }
 
+#[tokio::test]
+async fn the_reads_of_exact_copies_wait_for_their_feature() {
+    let suppress = "[{name: suppress_features, value: standby_tables}]";
+    let mut nodes = start_old_cluster(&[1, 1], &[INJECTIONS, suppress]).await;
+    for statement in [
+        "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 2}",
+        "CREATE TABLE k.t (p int PRIMARY KEY, l list<int>) WITH transactional_mode = 'full' AND cdc = {'enabled': true}",
+    ] {
+        request(&nodes[0], Quorum, statement).await.unwrap();
+    }
+    let reads = [
+        "SELECT JSON position FROM CHANGES(k.t) WHERE position > frontier()",
+        "SELECT JSON position FROM CHANGES(k.t) WHERE position > created()",
+        "SELECT JSON row_marker_writetime() FROM k.t",
+        "SELECT JSON list_keys(l) FROM k.t",
+    ];
+
+    upgrade_node(&mut nodes, 1).await;
+    for statement in reads {
+        let refused = request(&nodes[1], Quorum, statement).await.unwrap_err();
+        assert!(refused.contains("upgrade"), "{statement}: {refused}");
+    }
+
+    upgrade_node(&mut nodes, 0).await;
+    until_features_are_enabled(&nodes).await;
+    for statement in reads {
+        answer(&nodes[0], statement).await;
+    }
+}
+
 async fn upgrade(nodes: &mut [Node], number: usize) {
     upgrade_node(nodes, number).await;
     // A write is not repeated, so it must not meet an election.

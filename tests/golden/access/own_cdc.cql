@@ -85,6 +85,12 @@ GRANT SELECT ON t TO ann;
 -- '****' | {}          | null         | null
 @as ann SELECT v FROM t_scylla_cdc_log WHERE "cdc$deleted_elements_s" CONTAINS 'a' ALLOW FILTERING;
 -- error UNAUTHORIZED: User ann has no UNMASK nor SELECT_MASKED permission on table $KS.t, cannot query masked columns [cdc$deleted_elements_s] [errors#unauthorized]
+@as ann SELECT list_keys(l) AS k FROM t WHERE p = 3;
+-- k list<timeuuid>
+-- null
+SELECT collection_count(list_keys(l)) AS n FROM t WHERE p = 3;
+-- n int
+-- 1
 GRANT SELECT_MASKED ON t TO ann;
 -- ok
 @as ann SELECT p, v FROM t_scylla_cdc_log WHERE v = 'first' ALLOW FILTERING;

@@ -62,7 +62,14 @@ impl FeedPage {
         self.position.truncation = time;
     }
 
-    /// Adds the records that follow its position up to `frontier`, until it has `limit` rows.
+    /// Ends the page with a row that has only a position, so that its last change keeps its own.
+    pub fn end_at(&mut self, key: FeedKey) {
+        self.push(None);
+        self.position.key = key;
+    }
+
+    /// Adds the records that follow its position up to `frontier`, until it has `limit` rows, and
+    /// returns whether it has got all of them.
     /// `feed` is the feed table of this version of `base`.
     ///
     /// # Errors
@@ -73,22 +80,28 @@ impl FeedPage {
         merged: &MergedRecords,
         frontier: FeedKey,
         limit: u64,
-    ) -> Result<(), ExpandError> {
+    ) -> Result<bool, ExpandError> {
         let (expander, mut rows) = (Expander::new(base, feed)?, LogRows::default());
         for transaction in merged.records.chunk_by(|a, b| a.key == b.key) {
             let is_full = self.items.rows() + 1 >= limit
                 || self.items.bytes() >= 2 * RecordMerge::BYTES as u64;
             if is_full && !self.is_empty() {
-                return Ok(());
+                return Ok(false);
             }
             let mut is_shown = false;
             for stored in transaction {
                 let record = Record::decode(&stored.bytes)?;
                 let has_copy = record.header.is_copied && record.original_time.is_none();
                 let generation = self.position.generation;
+                let lacks_values = record.header.options.keys_only && !base.options.cdc.keys_only;
+                if lacks_values && record.header.generation > generation {
+                    return Err(ExpandError::NewerSchema);
+                }
                 // A coordinator that lags behind group 0 still names the former generation.
                 let precedes_gap = record.header.generation < generation
-                    && (base.is_strongly_consistent || stored.key.time <= generation);
+                    && (base.is_strongly_consistent
+                        || stored.key.time <= generation
+                        || lacks_values);
                 if has_copy || precedes_gap {
                     continue;
                 }
@@ -116,7 +129,7 @@ impl FeedPage {
         if !merged.has_more && self.is_empty() {
             self.position.key = frontier;
         }
-        Ok(())
+        Ok(!merged.has_more)
     }
 
     /// The rows. Without a change there is one, which has only a position.

@@ -3,12 +3,14 @@
 use std::ops::RangeInclusive;
 
 use cql_types::{
-    BoundKind, ClusteringDecoder, ComponentOrder, CqlType, Uuid, WriteTime, encode_clustering,
-    encode_clustering_prefix, timeuuid_from, timeuuid_from_order, timeuuid_micros, timeuuid_order,
+    BoundKind, ClusteringDecoder, ComponentOrder, CqlType, Seconds, Uuid, WriteTime,
+    encode_clustering, encode_clustering_prefix, timeuuid_from, timeuuid_from_order,
+    timeuuid_micros, timeuuid_order,
 };
 
 use crate::clustering::ClusteringKey;
-use crate::collection::LIST_MIDDLE;
+use crate::collection::{LIST_MIDDLE, put_len, put_part};
+use crate::row::ComplexRef;
 
 static CLUSTERING: [(CqlType, ComponentOrder); 2] = [
     (CqlType::TimeUuid, ComponentOrder::Asc),
@@ -115,6 +117,15 @@ pub fn list_key(path: [u8; 16]) -> Uuid {
     let (position, rest) = Uuid::from_bytes(path).as_u64_pair();
     let ticks = position.saturating_sub(LIST_OFFSET).min(TICKS_MAX);
     timeuuid_from_order((VERSION_1 | ticks, rest))
+}
+
+/// Appends the list of the [keys](list_key) of a list's live elements, and returns whether it has any.
+pub fn assemble_list_keys(list: &ComplexRef<'_>, now: Seconds, out: &mut Vec<u8>) -> bool {
+    let live = list.elements().filter(|(_, cell)| cell.is_live(now));
+    let keys = Vec::from_iter(live.filter_map(|(path, _)| path.try_into().ok().map(list_key)));
+    put_len(out, keys.len());
+    keys.iter().for_each(|key| put_part(out, key.as_bytes()));
+    !keys.is_empty()
 }
 
 /// The inverse of [`list_key`].

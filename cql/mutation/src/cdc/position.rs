@@ -49,9 +49,14 @@ pub enum PositionError {
     Disabled,
     /// Some writes after it were not captured.
     #[error(
-        "The position is followed by a gap, because CDC was disabled or rows were restored since; begin again with a snapshot"
+        "The position is followed by a gap, because CDC was disabled, its 'delta' was changed or rows were restored since; begin again with a snapshot"
     )]
     Interrupted,
+    /// The log does not have all writes since the table was created.
+    #[error(
+        "The position created() is followed by a gap, because CDC was enabled or its 'delta' was changed later, or the table was truncated, restored or converted; begin with a snapshot"
+    )]
+    NotSinceCreation,
     /// Changes after it may have expired.
     #[error(
         "The position is older than the TTL of the CDC log, so changes may have expired; begin again with a snapshot, and consider a longer 'ttl'"

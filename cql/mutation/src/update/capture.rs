@@ -98,6 +98,12 @@ impl Capture {
         self.header.generation
     }
 
+    /// Whether its deltas have no values.
+    #[must_use]
+    pub const fn has_only_keys(&self) -> bool {
+        self.header.options.keys_only
+    }
+
     /// An upper bound of its encoding and of the log mutations that replace it in a commit log frame. It
     /// always counts a copy if there can be one, so that a write that was accepted still fits when it is late.
     #[inline(never)]

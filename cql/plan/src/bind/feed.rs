@@ -32,8 +32,24 @@ pub enum FeedFrom {
     Oldest,
     /// At the present.
     Now,
+    /// At the last commit.
+    Frontier,
+    /// Before the first write.
+    Created,
     /// After the position of an earlier row.
     After(FeedPosition),
+    /// After the first position, up to and with the second.
+    Between(Box<[FeedPosition; 2]>),
+}
+
+impl FeedFrom {
+    fn positions(&self) -> &[FeedPosition] {
+        match self {
+            Self::Oldest | Self::Now | Self::Frontier | Self::Created => &[],
+            Self::After(position) => std::slice::from_ref(position),
+            Self::Between(both) => &**both,
+        }
+    }
 }
 
 impl ReadPlan {
@@ -60,11 +76,12 @@ impl ReadPlan {
         let (from, streams) = (feed.start(values, ctx)?, feed.streams(values, ctx)?);
         // The coordinator checks these too, but only a request that fails here is tried again
         // if this node lags behind the schema under which the position was made.
-        if let FeedFrom::After(position) = &from
-            && let Err(error @ (PositionError::OtherTable | PositionError::Interrupted)) =
+        for position in from.positions() {
+            if let Err(error @ (PositionError::OtherTable | PositionError::Interrupted)) =
                 position.check(&feed.base, &streams, WriteTime(ctx.node_time))
-        {
-            return Err(bad_position(error));
+            {
+                return Err(bad_position(error));
+            }
         }
         Ok(BoundFeed {
             from,
@@ -87,13 +104,21 @@ impl FeedPlan {
         let term = match &self.position {
             None => return Ok(FeedFrom::Oldest),
             Some(PositionTerm::Now) => return Ok(FeedFrom::Now),
+            Some(PositionTerm::Frontier) => return Ok(FeedFrom::Frontier),
+            Some(PositionTerm::Created) => return Ok(FeedFrom::Created),
             Some(PositionTerm::Blob(term)) => term,
         };
+        let decode = |bytes: &[u8]| FeedPosition::decode(bytes).map_err(bad_position);
         match term.evaluate(values, ctx)? {
-            Bound::Value(bytes) if bytes.is_empty() => Ok(FeedFrom::Oldest),
-            Bound::Value(bytes) => FeedPosition::decode(&bytes)
-                .map(FeedFrom::After)
-                .map_err(bad_position),
+            Bound::Value(bytes) => match &self.last_position {
+                None if bytes.is_empty() => Ok(FeedFrom::Oldest),
+                None => decode(&bytes).map(FeedFrom::After),
+                Some(_) if bytes.is_empty() => Err(Self::end_without_start()),
+                Some(last) => {
+                    let last = decode(&key_value(last, "position", values, ctx)?)?;
+                    Ok(FeedFrom::Between(Box::new([decode(&bytes)?, last])))
+                }
+            },
             // A reader that has lost its position must not begin anew unnoticed.
             Bound::Null | Bound::Unset => Err(PlanError::invalid("The position is null or unset")
                 .with_code(DiagnosticCode::Value)

@@ -1,4 +1,4 @@
-//! `writetime`, `maxwritetime` and `ttl` of a column or of a part of it.
+//! `writetime`, `maxwritetime` and `ttl` of a column or of a part of it, and the selectors of row markers and list keys.
 //!
 //! A column that is stored in parts has a list with the fact of each; a part of such a column has its own.
 //! What is stored whole has one fact, and so has each part of it that is there.
@@ -10,7 +10,7 @@ use cql_syntax::{CellMetadata, Expr, ExprKind, Name, Span};
 use cql_types::CqlType;
 
 use crate::compile::resolve::column;
-use crate::compile::selector::{SelectorCompiler, TypedSelector};
+use crate::compile::selector::{Masks, SelectorCompiler, TypedSelector};
 use crate::error::PlanError;
 use crate::expr::{
     ELEMENT_METADATA_OF_SLICE, GREATEST, METADATA, METADATA_OF_PART, METADATA_OF_SLICE, Term,
@@ -35,6 +35,57 @@ pub(crate) fn cell_metadata(
         )),
         _ => Ok(element_metadata),
     }
+}
+
+/// Compiles a call that shows how a row is stored; `None` if no such selector has the name.
+pub(crate) fn stored_form(
+    compiler: &mut SelectorCompiler<'_, '_>,
+    name: &str,
+    arguments: &[Expr],
+    span: Span,
+) -> Option<Result<TypedSelector, PlanError>> {
+    let (source, ty) = match name {
+        "row_marker_writetime" => (Source::MarkerWriteTime, CqlType::BigInt),
+        "row_marker_ttl" => (Source::MarkerTtl, CqlType::Int),
+        "list_keys" => return Some(list_keys(compiler, arguments, span)),
+        _ => return None,
+    };
+    if !arguments.is_empty() {
+        let error = PlanError::invalid(format!("{name} takes no arguments")).at(span);
+        return Some(Err(error.help("for a column, use writetime or ttl")));
+    }
+    let term = Term::Column(source);
+    Some(Ok(Typed { term, ty }))
+}
+
+fn list_keys(
+    compiler: &mut SelectorCompiler<'_, '_>,
+    arguments: &[Expr],
+    span: Span,
+) -> Result<TypedSelector, PlanError> {
+    let names = &mut *compiler.names;
+    let named = match arguments {
+        [only] if let ExprKind::Column(name) = &only.kind => Some(column(names.table, name)?),
+        _ => None,
+    };
+    let list = named.filter(|one| matches!(one.ty, CqlType::List { frozen: false, .. }));
+    let Some(list) = list else {
+        return Err(PlanError::invalid(
+            "list_keys takes one column, which must be a list that is not frozen",
+        )
+        .at(span)
+        .help("for the keys of a map, use map_keys"));
+    };
+    let term = Term::Column(Source::ListKeys(names.projection.slot(list)));
+    // The keys would tell how many elements a masked list has.
+    let hides = names.masks == Masks::Apply && list.mask.is_some();
+    Ok(Typed {
+        term: if hides { Term::Null } else { term },
+        ty: CqlType::List {
+            element: Arc::new(CqlType::TimeUuid),
+            frozen: false,
+        },
+    })
 }
 
 fn element_metadata(

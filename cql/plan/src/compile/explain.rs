@@ -174,6 +174,11 @@ fn changes(feed: &FeedPlan) -> Vec<String> {
     let start = match feed.position {
         None => "start: the oldest change that is kept",
         Some(PositionTerm::Now) => "start: now, so only a position is returned",
+        Some(PositionTerm::Frontier) => "start: the last commit, so only a position is returned",
+        Some(PositionTerm::Created) => "start: before all writes, so only a position is returned",
+        Some(PositionTerm::Blob(_)) if feed.last_position.is_some() => {
+            "start: after a position, up to another and without waiting"
+        }
         Some(PositionTerm::Blob(_)) => "start: after a position",
     };
     let streams = if feed.tokens.is_empty() {

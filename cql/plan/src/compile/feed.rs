@@ -75,10 +75,14 @@ impl FeedPlan {
         let mut plan = Self {
             base: Arc::clone(base),
             position: None,
+            last_position: None,
             tokens: Vec::new(),
         };
         for relation in relations {
             plan.restrict(relation, variables)?;
+        }
+        if plan.last_position.is_some() && !matches!(plan.position, Some(PositionTerm::Blob(_))) {
+            return Err(Self::end_without_start());
         }
         // The position looks like a partition key, but any node can serve a feed.
         variables.route_by(Vec::new());
@@ -100,8 +104,22 @@ impl FeedPlan {
             (Left::Column(name), Test::Compare(op, value))
                 if name.as_str() == "position" && op.node == ComparisonOperator::Greater =>
             {
-                if self.position.replace(position(value, variables)?).is_some() {
+                let start = position(value, "position", variables)?;
+                if self.position.replace(start).is_some() {
                     return Err(invalid("CHANGES takes only one position"));
+                }
+            }
+            (Left::Column(name), Test::Compare(op, value))
+                if name.as_str() == "position" && op.node == ComparisonOperator::LessOrEqual =>
+            {
+                let PositionTerm::Blob(last) = position(value, "last_position", variables)? else {
+                    return Err(PlanError::invalid("position <= takes no function")
+                        .with_code(DiagnosticCode::Where)
+                        .at(value.span)
+                        .help("pass the position that position > frontier() has returned"));
+                };
+                if self.last_position.replace(last).is_some() {
+                    return Err(invalid("CHANGES takes only one last position"));
                 }
             }
             (Left::Token(columns), Test::Compare(op, value))
@@ -129,7 +147,11 @@ impl FeedPlan {
     }
 }
 
-fn position(value: &Expr, variables: &mut Variables) -> Result<PositionTerm, PlanError> {
+fn position(
+    value: &Expr,
+    name: &str,
+    variables: &mut Variables,
+) -> Result<PositionTerm, PlanError> {
     if let ExprKind::Call {
         function,
         arguments,
@@ -138,10 +160,16 @@ fn position(value: &Expr, variables: &mut Variables) -> Result<PositionTerm, Pla
             .keyspace
             .as_ref()
             .is_none_or(|name| name.as_str() == "system")
-        && function.name.as_str() == "now"
         && arguments.is_empty()
     {
-        return Ok(PositionTerm::Now);
+        match function.name.as_str() {
+            "now" => return Ok(PositionTerm::Now),
+            // A user's function keeps these names, which it could have before.
+            "frontier" | "created" if variables.defining_keyspace(function).is_some() => {}
+            "frontier" => return Ok(PositionTerm::Frontier),
+            "created" => return Ok(PositionTerm::Created),
+            _ => {}
+        }
     }
-    compile_part(value, "position", &CqlType::Blob, variables).map(PositionTerm::Blob)
+    compile_part(value, name, &CqlType::Blob, variables).map(PositionTerm::Blob)
 }

@@ -285,6 +285,13 @@ fn check_distinct(
         )
         .at(span));
     }
+    if projection.reads_marker() {
+        return Err(
+            PlanError::invalid("SELECT DISTINCT cannot show a row marker")
+                .at(span)
+                .help("remove DISTINCT, because a marker belongs to a row"),
+        );
+    }
     let wrong = table.columns().iter().find(|column| {
         matches!(column.kind, ColumnKind::Clustering | ColumnKind::Regular)
             && projection.mentions(column)
@@ -326,7 +333,7 @@ fn check_statics(
     let chooses_rows = filtered || !restrictions.clustering.is_empty();
     let only_statics =
         mentions(table.statics()) && !mentions(table.clustering()) && !mentions(table.regulars());
-    if chooses_rows && only_statics {
+    if chooses_rows && only_statics && !projection.reads_marker() {
         Err(PlanError::invalid(
             "Cannot restrict clustering columns when selecting only static columns",
         )

@@ -6,7 +6,7 @@ use cql_schema::{Keyspace, Table};
 use cql_syntax::{Expr, ExprKind, Literal, QualifiedName, Select, Selector, Selectors, Span};
 use cql_types::{ComponentOrder, CqlType, UdtType};
 
-use crate::compile::cell_metadata::cell_metadata;
+use crate::compile::cell_metadata::{cell_metadata, stored_form};
 use crate::compile::group::grouping;
 use crate::compile::resolve::column;
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
@@ -218,6 +218,9 @@ impl Names for Selection<'_> {
             .is_none_or(|keyspace| keyspace.as_str() == "system");
         if is_native && arguments.is_empty() && matches!(text, "count_rows" | "countRows") {
             return Ok(compiler.names.aggregate(Aggregate::Count, rows()));
+        }
+        if is_native && let Some(typed) = stored_form(compiler, text, arguments, span) {
+            return typed;
         }
         let Some(aggregate) = Aggregate::find(text).filter(|_| is_native) else {
             return named_call(compiler, name, arguments, given, span);

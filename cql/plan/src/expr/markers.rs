@@ -208,7 +208,7 @@ impl Variables {
 
     /// The keyspace that has user-defined functions or aggregates of a name. If there is none, the name is noted, because the
     /// statement depends on that too.
-    pub(super) fn defining_keyspace(&mut self, name: &QualifiedName) -> Option<Arc<Keyspace>> {
+    pub(crate) fn defining_keyspace(&mut self, name: &QualifiedName) -> Option<Arc<Keyspace>> {
         let keyspace = Arc::clone(self.keyspace(name.keyspace.as_ref())?);
         let text = name.name.as_str();
         if keyspace.functions_named(text).next().is_some()

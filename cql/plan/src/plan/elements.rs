@@ -249,7 +249,9 @@ fn add_selectors(
     found: &mut Vec<ElementSelector>,
 ) -> Option<()> {
     let inner = match term {
-        Term::Column(Source::Cell(at) | Source::WriteTime(at) | Source::Ttl(at)) if *at == slot => {
+        Term::Column(
+            Source::Cell(at) | Source::WriteTime(at) | Source::Ttl(at) | Source::ListKeys(at),
+        ) if *at == slot => {
             return None;
         }
         Term::Null | Term::Constant(_) | Term::Marker { .. } | Term::Column(_) => return Some(()),

@@ -112,6 +112,9 @@ pub(crate) enum Source {
     Cell(usize),
     WriteTime(usize),
     Ttl(usize),
+    ListKeys(usize),
+    MarkerWriteTime,
+    MarkerTtl,
     Token,
     /// An aggregate, known after the last row.
     Accumulator(usize),
@@ -226,7 +229,15 @@ impl Projection {
         let slots = self.slots.iter().enumerate();
         self.static_sources = slots
             .filter(|(_, slot)| slot.is_static && slot.ty.is_multi_cell())
-            .flat_map(|(at, _)| [Source::Cell(at), Source::WriteTime(at), Source::Ttl(at)])
+            .flat_map(|(at, _)| {
+                [
+                    Source::Cell,
+                    Source::WriteTime,
+                    Source::Ttl,
+                    Source::ListKeys,
+                ]
+                .map(|of| of(at))
+            })
             .collect();
         let first = self.static_sources.len();
         let mut free = first..first + MEMOIZED_CALLS_MAX;
@@ -355,6 +366,15 @@ impl Projection {
         }
     }
 
+    /// Whether the result shows something of the row marker.
+    pub(crate) fn reads_marker(&self) -> bool {
+        self.reads(&|source| matches!(source, Source::MarkerWriteTime | Source::MarkerTtl))
+    }
+
+    pub(crate) fn reads_list_keys(&self) -> bool {
+        self.reads(&|source| matches!(source, Source::ListKeys(_)))
+    }
+
     fn reads(&self, wanted: &dyn Fn(&Source) -> bool) -> bool {
         self.terms().any(|term| term.reads(wanted))
     }
@@ -415,7 +435,12 @@ impl Projection {
 /// Adds to each slot how many functions and constructors its value passes through, if the term lies within `depth` of them.
 fn count_passes(term: &Term<Source>, depth: usize, passes: &mut [usize]) {
     let parts = match term {
-        Term::Column(Source::Cell(slot) | Source::WriteTime(slot) | Source::Ttl(slot)) => {
+        Term::Column(
+            Source::Cell(slot)
+            | Source::WriteTime(slot)
+            | Source::Ttl(slot)
+            | Source::ListKeys(slot),
+        ) => {
             if let Some(count) = passes.get_mut(*slot) {
                 *count += depth;
             }
@@ -433,11 +458,16 @@ fn count_passes(term: &Term<Source>, depth: usize, passes: &mut [usize]) {
 /// Gives the `free` memos to the outermost calls that read nothing but their partition.
 fn memoize(term: &mut Term<Source>, slots: &[Slot], free: &mut Range<usize>) {
     let differs_by_row = |source: &Source| match source {
-        Source::Cell(slot) | Source::WriteTime(slot) | Source::Ttl(slot) => {
-            slots.get(*slot).is_none_or(|slot| !slot.is_static)
-        }
+        Source::Cell(slot)
+        | Source::WriteTime(slot)
+        | Source::Ttl(slot)
+        | Source::ListKeys(slot) => slots.get(*slot).is_none_or(|slot| !slot.is_static),
         Source::Partition(_) | Source::Token => false,
-        Source::Clustering(_) | Source::Accumulator(_) | Source::Call(_) => true,
+        Source::Clustering(_)
+        | Source::MarkerWriteTime
+        | Source::MarkerTtl
+        | Source::Accumulator(_)
+        | Source::Call(_) => true,
     };
     let is_static = term.reads(&|_| true) && !term.reads(&differs_by_row) && !term.is_volatile();
     let parts = match term {

@@ -39,14 +39,26 @@ impl NearestTerm {
 pub(crate) struct FeedPlan {
     pub(crate) base: Arc<Table>,
     pub(crate) position: Option<PositionTerm>,
+    /// The right side of `position <=`.
+    pub(crate) last_position: Option<Term>,
     /// At most one lower and one upper bound.
     pub(crate) tokens: Vec<(RangeOp, Term)>,
+}
+
+impl FeedPlan {
+    pub(crate) fn end_without_start() -> PlanError {
+        PlanError::invalid("position <= needs the position of an earlier page after position >")
+            .with_code(DiagnosticCode::Where)
+            .help("get one with position > created() or position > frontier()")
+    }
 }
 
 /// The right side of `position >`.
 #[derive(Debug)]
 pub(crate) enum PositionTerm {
     Now,
+    Frontier,
+    Created,
     Blob(Term),
 }
 
@@ -119,6 +131,19 @@ impl ReadPlan {
             .filters
             .iter()
             .any(|filter| filter.test.is_null_test())
+    }
+
+    /// Whether it uses a position or a selector that release 0.5 lacks, and that exists for exact copies.
+    #[must_use]
+    pub fn serves_copies(&self) -> bool {
+        let has_new_position = self.feed.as_ref().is_some_and(|feed| {
+            feed.last_position.is_some()
+                || matches!(
+                    feed.position,
+                    Some(PositionTerm::Frontier | PositionTerm::Created)
+                )
+        });
+        has_new_position || self.projection.reads_marker() || self.projection.reads_list_keys()
     }
 
     /// Whether its hints rule out an index.

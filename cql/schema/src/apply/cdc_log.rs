@@ -31,7 +31,13 @@ pub(super) fn follow_option(
         generation: now,
         former_ttl: None,
     });
-    match before.filter(|old| old.options.cdc.enabled && !proposer.ends_restore(old, after)) {
+    // A position does not say whether its reader needs values, so no generation has both kinds of delta.
+    let goes_on = |old: &&Table| {
+        old.options.cdc.enabled
+            && old.options.cdc.keys_only == after.options.cdc.keys_only
+            && !proposer.ends_restore(old, after)
+    };
+    match before.filter(goes_on) {
         None => (log.generation, log.former_ttl) = (now, None),
         Some(before) => {
             let (old, new) = (before.options.cdc.ttl, after.options.cdc.ttl);

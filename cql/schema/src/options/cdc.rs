@@ -1,6 +1,6 @@
 //! The `cdc` option in statements, and among the `extensions` of a table.
 
-use cql_spec::options::cdc::{CdcOptions, InvalidEntry};
+use cql_spec::options::cdc::{CdcOptions, InvalidEntry, Preimage};
 use cql_types::{length_u32, length_usize};
 
 use super::map::OptionMap;
@@ -20,6 +20,7 @@ pub(super) fn parse(
         options.enabled = property.boolean()?;
         warnings.extend(options.enabled.then(|| NO_COMMIT_LOG_FILES.to_owned()));
         warnings.extend(reset_warning(before, options, &OptionMap::new()));
+        warnings.extend(readers_warning(before, options));
         return Ok(options);
     };
     if let Some(value) = map.get("enabled") {
@@ -36,6 +37,7 @@ pub(super) fn parse(
     }
     if options.enabled {
         warnings.extend(reset_warning(before, options, &map));
+        warnings.extend(readers_warning(before, options));
         return Ok(options);
     }
     if before.enabled && !map.contains_key("enabled") {
@@ -58,6 +60,24 @@ fn reset_warning(before: CdcOptions, after: CdcOptions, written: &OptionMap) -> 
     (before.enabled && after.enabled && !reset.is_empty()).then(|| {
         format!("the cdc option replaces all sub-options, so it has reset {}; to keep a sub-option, name it", reset.join(", "))
     })
+}
+
+/// Says what a change of the log's content means for its readers.
+fn readers_warning(before: CdcOptions, after: CdcOptions) -> Option<String> {
+    let loses_preimages = matches!(
+        (before.preimage, after.preimage),
+        (Preimage::Full, Preimage::Written) | (Preimage::Full | Preimage::Written, Preimage::Off)
+    );
+    let warning = if !before.enabled || !after.enabled {
+        None
+    } else if before.keys_only != after.keys_only {
+        Some("a new 'delta' is a gap for all readers of the feed; begin again with a snapshot")
+    } else {
+        (loses_preimages || before.postimage && !after.postimage).then_some(
+            "the feed goes on with fewer images, and reports no gap; stop the readers that need them",
+        )
+    };
+    warning.map(str::to_owned)
 }
 
 fn set(

@@ -1,6 +1,7 @@
 //! The bugs that a simulation can inject into this crate.
 
 pub(crate) use node_replica::bugs::{AcknowledgeDeferredDeletion, CdcWithoutLateCopy};
+pub(crate) use node_strong::bugs::CdcFeedWithoutCoverage;
 
 node_env::declare_bugs! {
     /// The leader of group 0 vouches for the schema without half of the members.
@@ -55,6 +56,10 @@ node_env::declare_bugs! {
     CdcMergeSkipsPartition,
     /// A feed reads up to a time that not all tablets have committed.
     CdcFeedWithoutEmptyEntry,
-    /// A feed does not check that the responses of tablets cover its tokens.
-    CdcFeedWithoutCoverage,
+    /// `frontier()` takes the last write times without waiting for the transactions that are prepared.
+    CdcFrontierWithoutWait,
+    /// `frontier()` responds although a transaction that was prepared meanwhile is undecided.
+    CdcFrontierUndecided,
+    /// `created()` does not check that the log has all writes of its table.
+    CdcCreatedWithoutCheck,
 }

@@ -28,6 +28,7 @@ fn check_plan(kind: &PreparedKind, state: &ClusterState) -> Result<(), ErrorBody
     let require = |is_used, feature| require(is_used, feature, state);
     let read = |plan: &ReadPlan| {
         require(plan.has_null_tests(), ClusterFeature::NullFilters)?;
+        require(plan.serves_copies(), ClusterFeature::StandbyTables)?;
         require(plan.excludes_indexes(), ClusterFeature::IndexHints)
     };
     let write = |plan: &WritePlan| {

@@ -35,6 +35,8 @@ node_env::declare_bugs! {
     CdcLogInOwnFrame,
     /// A write that is acknowledged late gets no copy for the feed.
     CdcWithoutLateCopy,
+    /// A write that is retried after its log has got full deltas keeps its capture of only the keys.
+    CdcRetryWithoutValues,
     /// A replica takes writes while its table is frozen for a conversion, and past the Raft log afterwards.
     WriteToFrozenTable,
 }

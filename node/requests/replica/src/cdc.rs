@@ -44,10 +44,12 @@ pub fn refresh_captures(state: &ShardView, clock: &NodeClock, writes: &mut [Muta
 fn refresh(state: &ShardView, route: &Route, clock: &NodeClock, write: &mut Mutation) {
     if let Some((table, log)) = route.captured_table().zip(route.cdc_log()) {
         let (paxos_state, time) = (state_row::take(&mut write.update), clock.newest_time());
-        write
-            .update
-            .capture
-            .take_if(|capture| capture.generation() < log.created_at);
+        let needs_values =
+            !table.options.cdc.keys_only && !injected_bug!(state.local.bugs, CdcRetryWithoutValues);
+        write.update.capture.take_if(|capture| {
+            capture.generation() < log.created_at
+                || capture.generation() < log.generation && capture.has_only_keys() && needs_values
+        });
         let is_empty = write.update.is_empty();
         match &mut write.update.capture {
             Some(capture) if capture.generation() < log.generation => capture.copy_at(time),

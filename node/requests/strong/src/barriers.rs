@@ -60,6 +60,9 @@ impl Waiter {
 
     /// The prepared transactions that write what it is about to read. Their clients may have been told of the commit.
     fn writers(&self, records: &Records) -> Vec<(Token, TransactionId)> {
+        if let Operation::Settle(last) = *self.operation {
+            return records.writers(&(self.token..=last)).collect();
+        }
         let Operation::ReadBarrier(ranges) = &*self.operation else {
             return Vec::new();
         };
@@ -71,6 +74,10 @@ impl Waiter {
     /// The outcome of a barrier that has been passed.
     fn passed(&self, machine: Machine, records: &Records) -> Outcome {
         let latest = machine.last_time;
+        if let Operation::Settle(last) = *self.operation {
+            let has_prepared = records.writers(&(self.token..=last)).next().is_some();
+            return Outcome::Settled(latest, has_prepared);
+        }
         let Operation::ReadBarrier(ranges) = &*self.operation else {
             return Outcome::Time(latest);
         };

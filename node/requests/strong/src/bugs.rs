@@ -70,4 +70,6 @@ node_env::declare_bugs! {
     WriteWithoutNewView,
     /// The fence of a build is an entry that members take without knowing the view.
     FenceWithoutSchema,
+    /// A feed does not check that the responses of tablets cover its tokens.
+    CdcFeedWithoutCoverage,
 }

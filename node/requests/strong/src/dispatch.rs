@@ -5,12 +5,13 @@ use std::sync::Arc;
 use node_cluster::Tablet;
 use node_env::injected_bug;
 use node_raft::GroupId;
+use node_replica::WriteError;
 
 use crate::context::{AfterSync, Context};
 use crate::groups::{Groups, id_of};
 use crate::handle::Request;
 use crate::holders::Holder;
-use crate::operation::{Operation, Outcome, Response};
+use crate::operation::{Operation, Outcome, Refusal, Response};
 use crate::{copy, freeze, survivor};
 
 pub(crate) fn dispatch(mut request: Request, groups: &mut Groups, cx: &mut Context) {
@@ -78,10 +79,18 @@ pub(crate) fn dispatch(mut request: Request, groups: &mut Groups, cx: &mut Conte
                 Some(_) | None => request.responder.retry(None),
             }
         }
-        Operation::Barrier | Operation::ReadBarrier(_) => match groups.running.get_mut(&id) {
-            Some(group) if is_here => group.barrier(request, cx),
-            Some(_) | None => request.responder.retry(None),
-        },
+        Operation::Settle(last)
+            if last != tablet.last_token && !injected_bug!(cx.bugs, CdcFeedWithoutCoverage) =>
+        {
+            let stale = Refusal::Failed(WriteError::Stale);
+            request.responder.respond(Err(stale));
+        }
+        Operation::Barrier | Operation::ReadBarrier(_) | Operation::Settle(_) => {
+            match groups.running.get_mut(&id) {
+                Some(group) if is_here => group.barrier(request, cx),
+                Some(_) | None => request.responder.retry(None),
+            }
+        }
         Operation::Raise(_)
         | Operation::Flush(_)
         | Operation::Standing
@@ -148,6 +157,7 @@ fn serve_held(
             | Operation::AwaitWrite(_)
             | Operation::Transaction(..)
             | Operation::ReadBarrier(_)
+            | Operation::Settle(_)
             | Operation::Barrier,
             _,
         ) => unreachable!("group {id} serves a client's request outside its log"),

@@ -43,6 +43,7 @@ pub(crate) fn check_write(operation: &Operation, cx: &Context) -> Result<(), Wri
         | Operation::ReadBarrier(_)
         | Operation::AwaitWrite(_)
         | Operation::Barrier
+        | Operation::Settle(_)
         | Operation::Flush(_)
         | Operation::Frozen(_)
         | Operation::LogEnd

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cql_mutation::{ConditionalUpdate, PartitionUpdate, Partitions, ReadCommand};
 use cql_schema::Table;
-use cql_types::{CqlType, PartitionKey, Seconds, WriteTime};
+use cql_types::{CqlType, PartitionKey, Seconds, Token, WriteTime};
 use node_transactions::TransactionId;
 
 use crate::command::{Command, Machine};
@@ -68,6 +68,7 @@ pub fn tablet_raft(bytes: &[u8]) {
     }
     let flush = Operation::Flush(FlushRequest::default());
     let mut operations = vec![Operation::Barrier, flush, Operation::LogEnd];
+    operations.push(Operation::Settle(Token(7)));
     operations.extend([Operation::Advance(WriteTime(0)), Operation::Standing]);
     operations.push(Operation::Frozen(MergeRequest::default()));
     operations.push(Operation::Transaction(
@@ -160,6 +161,7 @@ mod tests {
             Operation::Fence(5),
             Operation::Standing,
             Operation::Barrier,
+            Operation::Settle(Token::MAX),
             Operation::Flush(FlushRequest {
                 index: 7,
                 log: None,
@@ -197,6 +199,7 @@ mod tests {
                 ..crate::Standing::default()
             }),
             Outcome::Time(WriteTime(5)),
+            Outcome::Settled(WriteTime(5), true),
             Outcome::Frozen(FrozenLog {
                 term: 2,
                 index: 9,

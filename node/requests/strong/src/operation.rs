@@ -54,6 +54,9 @@ pub enum Operation {
     Barrier,
     /// The same, and then waits for the transactions that are prepared to write its token or these ranges. It stays on its node.
     ReadBarrier(Box<[RangeInclusive<Token>]>),
+    /// A [`Self::ReadBarrier`] for all tokens from its own to this one, which another node may ask for. It is stale unless the
+    /// group ends there.
+    Settle(Token),
     /// A step of a transaction.
     Transaction(TransactionId, Step),
     /// Flushes the tablet for a member that copies it, if the replica has the rows of its snapshot.
@@ -157,6 +160,8 @@ pub enum Outcome {
     Time(WriteTime),
     /// The result of [`Operation::ReadBarrier`].
     Readable(ReadTime),
+    /// The result of [`Operation::Settle`]: the last write time in the log, and whether a transaction is still prepared.
+    Settled(WriteTime, bool),
     /// The result of [`Operation::Advance`], `Fence` and `Raise`: later writes are above this time, up to this token.
     Covered(WriteTime, Token),
     /// The result of [`Operation::Standing`].
@@ -251,7 +256,7 @@ impl Operation {
             | Self::AdvanceTo(_)
             | Self::Fence(_)
             | Self::Standing => None,
-            Self::ReadBarrier(_) | Self::Transaction(..) => None,
+            Self::ReadBarrier(_) | Self::Settle(_) | Self::Transaction(..) => None,
             Self::Barrier | Self::Flush(_) | Self::LogEnd | Self::Frozen(_) => None,
         }
     }
@@ -298,6 +303,7 @@ impl Operation {
             | Self::AdvanceTo(_)
             | Self::Fence(_)
             | Self::Standing
+            | Self::Settle(_)
             | Self::ReadBarrier(_) => 0,
             Self::Barrier | Self::Flush(_) | Self::LogEnd | Self::Frozen(_) => 0,
         }
@@ -344,6 +350,7 @@ impl Operation {
             | Self::Fence(_)
             | Self::Standing
             | Self::Barrier
+            | Self::Settle(_)
             | Self::ReadBarrier(_)
             | Self::Transaction(..)
             | Self::Flush(_)
@@ -366,6 +373,7 @@ impl Operation {
             | Self::Fence(_)
             | Self::Standing
             | Self::Barrier
+            | Self::Settle(_)
             | Self::ReadBarrier(_)
             | Self::Transaction(..)
             | Self::Flush(_)
@@ -419,6 +427,7 @@ impl Operation {
             | Self::Fence(_)
             | Self::Standing
             | Self::Barrier
+            | Self::Settle(_)
             | Self::ReadBarrier(_)
             | Self::Transaction(..)
             | Self::Flush(_)

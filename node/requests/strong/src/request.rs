@@ -79,6 +79,7 @@ const ADVANCE_TO: u8 = 21;
 const AWAIT_WRITE: u8 = 22;
 const FENCE: u8 = 32;
 const FORWARDED: u8 = 33;
+const SETTLE: u8 = 34;
 
 /// Most steps of transactions and their outcomes fit into so many bytes, apart from their writes.
 const STEP_BYTES: usize = 256;
@@ -118,6 +119,7 @@ pub(crate) fn encode(header: Header, token: Token, operation: &Operation) -> Vec
         Operation::Fence(time) => out.extend([FENCE].into_iter().chain(time.to_le_bytes())),
         Operation::Standing => out.push(ASK_STANDING),
         Operation::Barrier => out.push(BARRIER),
+        Operation::Settle(last) => out.extend([SETTLE].into_iter().chain(last.0.to_le_bytes())),
         Operation::ReadBarrier(_) => unreachable!("the barrier of a read is sent to another node"),
         Operation::Transaction(id, step) => {
             out.push(TRANSACTION);
@@ -215,12 +217,15 @@ pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Header, Token, Operation), Mes
         FENCE => Operation::Fence(bytes.try_get_i64_le()?),
         ASK_STANDING => Operation::Standing,
         BARRIER => Operation::Barrier,
+        SETTLE => Operation::Settle(Token(bytes.try_get_i64_le()?)),
         FLUSH => Operation::Flush(decode_flush(bytes)?),
         LOG_END => Operation::LogEnd,
         ASK_FROZEN => Operation::Frozen(decode_merge(bytes)?),
         other => return Err(MessageError::UnknownVersion(other.into())),
     };
-    if !operation.key().is_none_or(has_token) {
+    if !operation.key().is_none_or(has_token)
+        || matches!(operation, Operation::Settle(last) if last < token)
+    {
         return Err(MessageError::Inconsistent);
     }
     Ok((header, token, operation))
@@ -273,6 +278,7 @@ const CALCULATION_FAILED: u8 = 20;
 const CONSTRAINT_VIOLATED: u8 = 21;
 const EVALUATED: u8 = 22;
 const FORWARDED_RESULT: u8 = 23;
+const SETTLED: u8 = 24;
 
 /// No Raft group has more members.
 const VOTERS_MAX: u32 = 1_024;
@@ -350,6 +356,9 @@ pub(crate) fn encode_response(response: Response) -> Bytes {
             out.into()
         }
         Ok(Outcome::Time(time)) => with(TIME, &[&time.0.to_le_bytes()]),
+        Ok(Outcome::Settled(time, has_prepared)) => {
+            with(SETTLED, &[&time.0.to_le_bytes(), &[has_prepared.into()]])
+        }
         Ok(Outcome::Readable(_)) => {
             unreachable!("the barrier of a read has come from another node")
         }
@@ -488,6 +497,9 @@ fn decode_content(mut body: Bytes, operation: &Operation) -> Result<Response, Me
         }),
         (TIME, Operation::Barrier | Operation::AwaitWrite(_)) => {
             Outcome::Time(WriteTime(body.try_get_i64_le()?))
+        }
+        (SETTLED, Operation::Settle(_)) => {
+            Outcome::Settled(WriteTime(body.try_get_i64_le()?), body.try_get_u8()? != 0)
         }
         (END, Operation::LogEnd) => Outcome::LogEnd(decode_end(&mut body)?),
         (EVALUATED, Operation::Conditional(one)) if one.is_transaction => {

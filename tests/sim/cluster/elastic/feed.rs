@@ -1,8 +1,10 @@
 //! CDC logs and their feeds, in scenarios that aim at one rule each.
 
+mod cuts;
 mod gaps;
 mod injected_bugs;
 mod limits;
+mod options;
 mod streams;
 
 use cql_protocol::{ErrorCode, OutgoingParameters};

@@ -236,7 +236,11 @@ fn encode_source(projection: &Projection, source: Source) -> Option<(u8, u16)> {
         Source::WriteTime(slot) => (INPUT_WRITE_TIME, number(slot)?),
         Source::Ttl(slot) => (INPUT_TTL, number(slot)?),
         Source::Token => (INPUT_TOKEN, 0),
-        Source::Accumulator(_) | Source::Call(_) => return None,
+        Source::ListKeys(_)
+        | Source::MarkerWriteTime
+        | Source::MarkerTtl
+        | Source::Accumulator(_)
+        | Source::Call(_) => return None,
     })
 }
 

@@ -2,8 +2,9 @@
 
 use std::borrow::Cow;
 
+use cql_mutation::cdc::assemble_list_keys;
 use cql_mutation::{
-    CellRef, ColumnRef, ResultRow, RowRef, assemble_cell_metadata, assemble_collection,
+    CellRef, ColumnRef, Liveness, ResultRow, RowRef, assemble_cell_metadata, assemble_collection,
 };
 use cql_schema::Table;
 use cql_types::{Bound, ClusteringDecoder, Components, CqlType, PartitionKey, TupleIter};
@@ -219,6 +220,11 @@ impl<'r, 'c> View<'r, 'c> {
         Some((&self.projection.slots.get(slot)?.ty, *column))
     }
 
+    fn marker(&self) -> Option<Liveness> {
+        let marker = self.row?.row?.liveness()?;
+        marker.is_live(self.ctx.ctx.now).then_some(marker)
+    }
+
     /// What `assemble` makes of a collection; that of a static one is kept for its partition.
     fn assembled(
         &self,
@@ -285,6 +291,21 @@ impl Row<Source> for View<'_, '_> {
             Source::Ttl(slot) => self.metadata(source, *slot, |cell| {
                 Some(i32::try_from(cell.ttl_left(now)?).ok()?.to_be_bytes())
             }),
+            Source::ListKeys(slot) => match self.column(*slot)? {
+                (_, ColumnRef::Simple(_)) => None,
+                (_, ColumnRef::Complex(list)) => {
+                    self.assembled(source, |out| assemble_list_keys(&list, now, out))
+                }
+            },
+            Source::MarkerWriteTime => {
+                let time = self.marker()?.timestamp.0;
+                Some(Cow::Owned(time.to_be_bytes().to_vec()))
+            }
+            Source::MarkerTtl => {
+                let marker = self.marker().filter(|marker| marker.ttl != 0)?;
+                let left = i32::try_from(marker.expires_at.0.saturating_sub(now.0)).ok()?;
+                Some(Cow::Owned(left.to_be_bytes().to_vec()))
+            }
             Source::Token => {
                 let token = self.row?.partition.token.0;
                 Some(Cow::Owned(token.to_be_bytes().to_vec()))

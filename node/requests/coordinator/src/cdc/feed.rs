@@ -1,6 +1,7 @@
 //! `CHANGES(t)`: the changes after a position, up to a frontier that no acknowledged write can still precede.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,9 +13,9 @@ use cql_mutation::cdc::{
 };
 use cql_mutation::{Order, Slice, Slices};
 use cql_schema::Table;
-use cql_types::{CdcStream, Consistency, WriteTime, length_u32};
+use cql_types::{CdcStream, Consistency, TableId, WriteTime, length_u32, timeuuid_micros};
 use node_cluster::ClusterState;
-use node_env::Deadline;
+use node_env::{Deadline, injected_bug};
 use node_replica::{
     LogPosition, ReadCause, ReadDeadline, ReadError, ReadPage, RequestContext, WriteError,
 };
@@ -63,14 +64,22 @@ pub enum FeedStart {
     Oldest,
     /// The page has only a position, which all writes that are acknowledged later follow.
     Now,
+    /// The same, but it commits no new time, and all transactions up to that position are decided.
+    Frontier,
+    /// The page has only a position, which all writes follow that the table has ever had.
+    Created,
     /// After a position of an earlier page.
     After(FeedPosition),
+    /// After the first position, up to and with the second. The page does not wait for changes.
+    Between(Box<[FeedPosition; 2]>),
 }
 
 /// Serves the feeds of one shard.
 pub(crate) struct Feed {
     pub(crate) logs: LogReader,
     watches: Semaphore,
+    /// For each table, the generation of its log that all groups are known to have fenced.
+    fenced: RefCell<BTreeMap<TableId, WriteTime>>,
 }
 
 /// One request.
@@ -88,6 +97,7 @@ impl Feed {
         Self {
             logs,
             watches: Semaphore::const_new(WATCHES_MAX),
+            fenced: RefCell::new(BTreeMap::new()),
         }
     }
 
@@ -174,11 +184,26 @@ impl Poll<'_> {
     }
 
     async fn run(&self) -> Result<FeedPage, ReadError> {
-        let mut page = FeedPage::new(self.first_position().await?);
-        if matches!(self.request.start, FeedStart::Now) {
-            return Ok(page);
+        match &self.request.start {
+            FeedStart::Now | FeedStart::Frontier => Ok(FeedPage::new(self.present().await?)),
+            FeedStart::Created => Ok(FeedPage::new(self.before_all_writes().await?)),
+            FeedStart::Oldest => {
+                let mut position = self.present().await?;
+                position.key = position.key.min(oldest_kept(self.base, self.now()));
+                self.follow(position).await
+            }
+            FeedStart::After(position) => self.follow(self.accept(position)?).await,
+            FeedStart::Between(both) => {
+                let [after, last] = &**both;
+                self.read_until(self.accept(after)?, self.accept(last)?.key)
+                    .await
+            }
         }
-        let mut may_renew = true;
+    }
+
+    /// The next changes after a position, for which it waits.
+    async fn follow(&self, position: FeedPosition) -> Result<FeedPage, ReadError> {
+        let (mut page, mut may_renew) = (FeedPage::new(position), true);
         loop {
             self.let_changes_gather(page.position().key.time).await;
             let is_current = self.check(page.position())?;
@@ -209,42 +234,124 @@ impl Poll<'_> {
         }
     }
 
-    async fn first_position(&self) -> Result<FeedPosition, ReadError> {
-        let streams = self.request.streams.clone();
-        if let FeedStart::After(position) = &self.request.start {
-            // Its last page came from a node that knew more of group 0 than this one does.
-            let known = self.feed.logs.reader.local.state().time();
-            if position.table == self.base.id
-                && known < position.generation.max(position.truncation)
-            {
-                return Err(ReadError::stale());
+    /// The next changes after a position, up to a key that has been a frontier.
+    async fn read_until(
+        &self,
+        position: FeedPosition,
+        last: FeedKey,
+    ) -> Result<FeedPage, ReadError> {
+        let mut page = FeedPage::new(position);
+        loop {
+            let is_current = self.check(page.position())?;
+            if self.truncation() > page.position().truncation {
+                return Ok(self.truncated(page.position().clone()));
             }
-            self.check(position)?;
-            return Ok(FeedPosition {
-                streams,
-                ..position.clone()
-            });
-        }
-        let log = self.base.active_cdc_log().ok_or(PositionError::Disabled)?;
-        let (mut key, truncation) = loop {
-            let (tablets, truncation) = (self.tablets()?, self.truncation());
-            if let Some(key) = self
-                .frontier(&self.groups(&tablets, truncation), None, true)
+            if !is_current || last <= page.position().key {
+                return Ok(page);
+            }
+            let (tablets, limit) = (self.tablets()?, self.request.limit);
+            if let Some(merged) = self
+                .read_valid(page.position(), &tablets, last, limit)
                 .await?
+                && page.add((self.base, &self.request.feed), &merged, last, limit)?
             {
-                break (key, truncation);
+                page.end_at(last);
+                return Ok(page);
             }
-        };
-        if matches!(self.request.start, FeedStart::Oldest) {
-            key = key.min(oldest_kept(self.base, self.now()));
+            if !page.is_empty() || self.waits_until.has_passed() {
+                return Ok(page);
+            }
+            tokio::task::yield_now().await;
         }
+    }
+
+    /// Checks a position of the client, and narrows it to the streams of the request.
+    fn accept(&self, position: &FeedPosition) -> Result<FeedPosition, ReadError> {
+        // Its last page came from a node that knew more of group 0 than this one does.
+        let known = self.feed.logs.reader.local.state().time();
+        if position.table == self.base.id && known < position.generation.max(position.truncation) {
+            return Err(ReadError::stale());
+        }
+        self.check(position)?;
         Ok(FeedPosition {
-            key,
-            table: self.base.id,
-            generation: log.generation,
-            truncation,
-            streams,
+            streams: self.request.streams.clone(),
+            ..position.clone()
         })
+    }
+
+    /// The position that all later writes follow.
+    async fn present(&self) -> Result<FeedPosition, ReadError> {
+        let log = self.base.active_cdc_log().ok_or(PositionError::Disabled)?;
+        let settles =
+            matches!(self.request.start, FeedStart::Frontier) && self.base.is_strongly_consistent;
+        loop {
+            let (tablets, truncation) = (self.tablets()?, self.truncation());
+            let groups = self.groups(&tablets, truncation);
+            let key = if settles {
+                self.settled_frontier(&groups, log.generation).await?
+            } else {
+                self.frontier(&groups, None, true).await?
+            };
+            if let Some(key) = key {
+                return Ok(FeedPosition {
+                    key,
+                    table: self.base.id,
+                    generation: log.generation,
+                    truncation,
+                    streams: self.request.streams.clone(),
+                });
+            }
+        }
+    }
+
+    /// The position just before the first change, whatever clock has given that its time.
+    async fn before_all_writes(&self) -> Result<FeedPosition, ReadError> {
+        let present = self.present().await?;
+        let created = self.creation(&present)?;
+        let (oldest, skewed) = (
+            oldest_kept(self.base, self.now()),
+            FeedKey::after(WriteTime(created.0 - LAG_MICROS)),
+        );
+        let key = oldest.min(skewed).min(present.key);
+        let (last, mut position) = (present.key, FeedPosition { key, ..present });
+        if let Some(merged) = self
+            .read_valid(&position, &self.tablets()?, last, 1)
+            .await?
+        {
+            position.key = self.before_first(&position, &merged, last)?;
+        }
+        Ok(position)
+    }
+
+    /// When the table was created, if its log has all writes since then.
+    fn creation(&self, present: &FeedPosition) -> Result<WriteTime, PositionError> {
+        let (state, id) = (self.feed.logs.reader.local.state(), self.base.id);
+        // A table that was created with its log has the time of the first generation in its ID.
+        let created = (state.created_with_id(id)).or_else(|| timeuuid_micros(&id.0).map(WriteTime));
+        let is_converted = (state.conversion(id)).is_some_and(|one| one.last_time.is_some());
+        let generation = present.generation;
+        if (created != Some(generation) || present.truncation > generation || is_converted)
+            && !injected_bug!(state.local.bugs, CdcCreatedWithoutCheck)
+        {
+            Err(PositionError::NotSinceCreation)
+        } else if FeedKey::after(generation) < oldest_kept(self.base, self.now()) {
+            Err(PositionError::Expired)
+        } else {
+            Ok(generation)
+        }
+    }
+
+    /// The key just before the first change that follows a position.
+    fn before_first(
+        &self,
+        position: &FeedPosition,
+        merged: &MergedRecords,
+        frontier: FeedKey,
+    ) -> Result<FeedKey, ReadError> {
+        let mut first = FeedPage::new(position.clone());
+        first.add((self.base, &self.request.feed), merged, frontier, 1)?;
+        let before = FeedKey::after(first.position().key.time.previous());
+        Ok(position.key.max(before))
     }
 
     /// Checks that no gap follows a position, and returns whether the table is still that of the statement.
@@ -307,22 +414,63 @@ impl Poll<'_> {
         }
     }
 
-    fn needs_renewal(&self, position: &FeedPosition) -> bool {
+    /// A frontier that is not before any commit, and up to which all transactions are decided.
+    /// `None`, after a pause, in the cases of [`Self::frontier`] and while a transaction is undecided.
+    async fn settled_frontier(
+        &self,
+        groups: &Groups<'_>,
+        generation: WriteTime,
+    ) -> Result<Option<FeedKey>, ReadError> {
+        let finding = async {
+            self.fence(groups, generation).await?;
+            let mut settled = groups.settle().await?;
+            if self.needs_renewal(FeedKey::after(settled.time)) {
+                groups.last_write_time(true).await?;
+                settled = groups.settle().await?;
+            }
+            groups.finish(settled).await?;
+            Ok(FeedKey::after(settled.time))
+        };
+        match finding.await {
+            Ok(key) => return Ok(Some(key)),
+            Err(WriteError::Stale) => {}
+            Err(WriteError::Unreachable(_)) if !self.waits_until.has_passed() => {}
+            Err(error) => return Err(raft_failed(error)),
+        }
+        tokio::time::sleep(STRONG_STEP).await;
+        Ok(None)
+    }
+
+    /// Makes sure that all later leaders capture their writes. For a whole table, a shard does that once.
+    async fn fence(&self, groups: &Groups<'_>, generation: WriteTime) -> Result<(), WriteError> {
+        if self.feed.fenced.borrow().get(&self.base.id) == Some(&generation) {
+            return Ok(());
+        }
+        groups.fence(generation).await?;
+        if CdcStream::all().all(|stream| self.request.streams.contains(&stream)) {
+            let state = self.feed.logs.reader.local.state();
+            let mut fenced = self.feed.fenced.borrow_mut();
+            fenced.retain(|table, _| state.schema.table_by_id(*table).is_some());
+            fenced.insert(self.base.id, generation);
+        }
+        Ok(())
+    }
+
+    fn needs_renewal(&self, key: FeedKey) -> bool {
         let former = self.base.dependents.cdc_log.and_then(|log| log.former_ttl);
         let ttls = former
             .map(|(ttl, _)| ttl)
             .into_iter()
             .chain([self.base.options.cdc.ttl]);
         let quarters = ttls.filter(|ttl| *ttl != 0).map(|ttl| ttl / 4);
-        self.now().0 - position.key.time.0
-            > i64::from(quarters.fold(RENEWAL_SECONDS, Ord::min)) * MICROS
+        self.now().0 - key.time.0 > i64::from(quarters.fold(RENEWAL_SECONDS, Ord::min)) * MICROS
     }
 
     /// Adds the next changes to an empty page, and returns whether it has reached the frontier.
     async fn step(&self, page: &mut FeedPage, may_renew: bool) -> Result<bool, ReadError> {
         let (position, tablets) = (page.position().clone(), self.tablets()?);
         let groups = self.groups(&tablets, position.truncation);
-        let renews = may_renew && self.needs_renewal(&position);
+        let renews = may_renew && self.needs_renewal(position.key);
         let Some(frontier) = self.frontier(&groups, Some(position.key), renews).await? else {
             return Ok(false);
         };
@@ -330,26 +478,36 @@ impl Poll<'_> {
             return Ok(true);
         }
         let FeedRequest { feed, limit, .. } = self.request;
-        let merged = self
-            .merge(&tablets, (position.key, frontier), *limit)
-            .await?;
-        // Records may have expired during the read. A tablet that was split meanwhile may have logged
-        // a prepared transaction in the half that was read first.
-        let is_valid = self.check(&position)?
-            && self.truncation() == position.truncation
-            && (!self.base.is_strongly_consistent || self.tablets()? == tablets);
-        if is_valid && matches!(self.request.start, FeedStart::Oldest) {
+        let Some(merged) = self
+            .read_valid(&position, &tablets, frontier, *limit)
+            .await?
+        else {
+            return Ok(false);
+        };
+        if matches!(self.request.start, FeedStart::Oldest) {
             // The first rows have the position before them, which would otherwise be about to expire.
-            let mut first = FeedPage::new(position.clone());
-            first.add((self.base, feed), &merged, frontier, 1)?;
-            let before = FeedKey::after(first.position().key.time.previous());
-            let key = position.key.max(before);
+            let key = self.before_first(&position, &merged, frontier)?;
             *page = FeedPage::new(FeedPosition { key, ..position });
         }
-        if is_valid {
-            page.add((self.base, feed), &merged, frontier, *limit)?;
-        }
+        page.add((self.base, feed), &merged, frontier, *limit)?;
         Ok(page.position().key == frontier)
+    }
+
+    /// The first records after a position, up to a frontier; `None` if some may be missing.
+    async fn read_valid(
+        &self,
+        position: &FeedPosition,
+        tablets: &[Tokens],
+        frontier: FeedKey,
+        limit: u64,
+    ) -> Result<Option<MergedRecords>, ReadError> {
+        let merged = self.merge(tablets, (position.key, frontier), limit).await?;
+        // Records may have expired during the read. A tablet that was split meanwhile may have logged
+        // a prepared transaction in the half that was read first.
+        let is_valid = self.check(position)?
+            && self.truncation() == position.truncation
+            && (!self.base.is_strongly_consistent || self.tablets()? == tablets);
+        Ok(is_valid.then_some(merged))
     }
 
     async fn merge(

@@ -45,7 +45,10 @@ impl FeedPoll {
         let start = match from {
             FeedFrom::Oldest => FeedStart::Oldest,
             FeedFrom::Now => FeedStart::Now,
+            FeedFrom::Frontier => FeedStart::Frontier,
+            FeedFrom::Created => FeedStart::Created,
             FeedFrom::After(position) => FeedStart::After(position),
+            FeedFrom::Between(both) => FeedStart::Between(both),
         };
         let feed = Arc::clone(select.plan.table());
         let mut reply = RowsReply::new(execution, select, None, limits)?;

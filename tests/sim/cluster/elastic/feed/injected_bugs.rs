@@ -21,8 +21,8 @@ use super::super::{Cluster, SECOND, move_tablet};
 use super::{DEFAULT, LOGGED_KEYS, Reader, Setup, insert, page, write};
 
 /// Two keys, in the order of their tokens.
-const LOW: i32 = 1;
-const HIGH: i32 = 0;
+pub(super) const LOW: i32 = 1;
+pub(super) const HIGH: i32 = 0;
 
 #[test]
 fn a_torn_commit_log_has_a_write_with_its_log_rows_or_neither() {
@@ -90,7 +90,7 @@ fn whoever_finishes_a_paxos_round_writes_its_log_rows() {
 }
 
 /// Splits the tablet between the two keys, and takes the write times of the lower one an hour ahead.
-async fn split_and_hasten_low(cluster: &Cluster) {
+pub(super) async fn split_and_hasten_low(cluster: &Cluster) {
     let member = cluster.replicas(LOW).0[0];
     let [low, high] = [LOW, HIGH].map(|key| token(&member.state(), key));
     resize(member, TabletChange::Split(vec![Token(high.0 - 1)])).await;
@@ -104,6 +104,15 @@ async fn split_and_hasten_low(cluster: &Cluster) {
         .strong
         .cover(&state, table, &ranges, (time, Origin::Import));
     covering.await.unwrap();
+}
+
+/// Keeps the changes of group 0 from a node that neither leads it nor is a replica of the only tablet.
+pub(super) async fn lagging_node(cluster: &Cluster) -> &Member {
+    let leader = cluster.leader().await;
+    let mut others = cluster.replicas(HIGH).1.into_iter();
+    let lagging = others.find(|member| member.number != leader).unwrap();
+    lagging.inject("rpc_receive_group0", Action::Fail);
+    lagging
 }
 
 #[test]
@@ -130,37 +139,28 @@ fn a_tablet_whose_times_lag_writes_nothing_before_a_position() {
 
 #[test]
 fn a_node_that_has_missed_a_split_gives_no_position_for_half_of_a_tablet() {
-    assert_needed(
-        node_coordinator::bugs::CdcFeedWithoutCoverage,
-        async |bugs| {
-            let cluster = Setup {
-                bugs,
-                nodes: 4,
-                factor: 1,
-                is_strong: true,
-                ..DEFAULT
-            }
-            .start()
-            .await;
-            let leader = cluster.node(cluster.leader().await);
-            let mut others = cluster.replicas(HIGH).1.into_iter();
-            let lagging = others
-                .find(|member| {
-                    ![leader.number, cluster.replicas(LOW).0[0].number].contains(&member.number)
-                })
-                .unwrap();
-            lagging.inject("rpc_receive_group0", Action::Fail);
-            split_and_hasten_low(&cluster).await;
-            let attempt = page(lagging, "now()").await;
-            lagging.end_injections();
-            let mut reader = match attempt {
-                Ok(page) => Reader(page.end),
-                Err(_) => Reader::from_now(lagging).await,
-            };
-            write(leader, HIGH).await;
-            reader.keys(leader).await == [HIGH]
-        },
-    );
+    assert_needed(node_strong::bugs::CdcFeedWithoutCoverage, async |bugs| {
+        let cluster = Setup {
+            bugs,
+            nodes: 4,
+            factor: 1,
+            is_strong: true,
+            ..DEFAULT
+        }
+        .start()
+        .await;
+        let leader = cluster.node(cluster.leader().await);
+        let lagging = lagging_node(&cluster).await;
+        split_and_hasten_low(&cluster).await;
+        let attempt = page(lagging, "now()").await;
+        lagging.end_injections();
+        let mut reader = match attempt {
+            Ok(page) => Reader(page.end),
+            Err(_) => Reader::from_now(lagging).await,
+        };
+        write(leader, HIGH).await;
+        reader.keys(leader).await == [HIGH]
+    });
 }
 
 #[rstest]
