@@ -16,6 +16,7 @@ mod keyspace;
 mod proposer;
 mod rename;
 mod replication;
+mod standby;
 mod table;
 mod transaction;
 mod user_type;
@@ -72,5 +73,6 @@ pub fn apply(
     if let Some(before) = schema.keyspace(change.subject().0) {
         delta.add_changes_since(before);
     }
-    cdc_log::with_logs(delta, &mut transaction)
+    let delta = cdc_log::with_logs(delta, &mut transaction)?;
+    standby::with_positions(delta, &mut transaction)
 }

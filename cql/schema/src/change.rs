@@ -65,6 +65,19 @@ impl Change {
         )
     }
 
+    /// The options of an `ALTER TABLE ... WITH`.
+    #[must_use]
+    pub fn altered_options(&self) -> &[(String, PropertyValue)] {
+        if let Self::AlterTable(AlterTable {
+            action: AlterTableAction::With { properties },
+            ..
+        }) = self
+        {
+            return properties;
+        }
+        &[]
+    }
+
     /// The keyspace that it changes, and the object in it. A new index changes its table.
     #[must_use]
     pub fn subject(&self) -> (&str, Option<&str>) {

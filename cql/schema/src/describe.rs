@@ -49,7 +49,7 @@ pub fn describe_keyspace(keyspace: &Keyspace, internals: Internals) -> String {
     let tables = keyspace
         .tables
         .values()
-        .filter(|table| !table.is_index() && !table.is_cdc_log());
+        .filter(|table| !table.is_index() && !table.is_cdc_log() && !table.is_standby_positions());
     let (tables, views): (Vec<_>, Vec<_>) = tables.partition(|table| table.view.is_none());
     for table in tables.into_iter().chain(views) {
         out.push_str("\n\n");

@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use cql_types::{Uuid, WriteTime};
+use cql_types::{CqlType, Uuid, WriteTime, to_text};
+
+use crate::error::SchemaError;
 
 /// The name of the table with the follower's positions, in each keyspace that has a followed table.
 pub const STANDBY_POSITIONS: &str = "messina_standby";
@@ -16,6 +18,8 @@ pub struct Standby {
     pub state: StandbyState,
     /// When the table entered that state.
     pub since: WriteTime,
+    /// Writes that were admitted under an earlier version of the table must fail, because they might not be admitted now.
+    pub fenced_at: WriteTime,
     /// The only follower that may write.
     pub follower: Uuid,
     /// An opaque ID of the source cluster.
@@ -97,5 +101,52 @@ impl Standby {
     #[must_use]
     pub const fn refuses_others(&self) -> bool {
         self.is_read_only && (self.is_followed() || matches!(self.state, StandbyState::Detached))
+    }
+
+    /// Whether other writers are allowed, and must tell the follower what they write.
+    #[must_use]
+    pub const fn notes_others(&self) -> bool {
+        self.is_followed() && !self.is_read_only
+    }
+
+    /// Whether the TTL column must delete nothing. The follower brings the deletions of the source, and may yet bring a renewal.
+    #[must_use]
+    pub const fn suspends_expiry(&self) -> bool {
+        matches!(self.state, StandbyState::Copying) || self.is_followed() && self.is_read_only
+    }
+
+    /// The text for [`Standby::cause`].
+    #[must_use]
+    pub fn cause_of(what: &str, at: WriteTime) -> String {
+        let time = to_text(&CqlType::Timestamp, &at.millis().to_be_bytes());
+        format!("{what} at {}", time.unwrap_or_default())
+    }
+
+    /// Rejects a write to its table, which has these names, by a follower or by somebody else.
+    ///
+    /// # Errors
+    /// The follower is shut out, or the table is read-only.
+    pub fn check_writer(
+        &self,
+        (keyspace, name): (&str, &str),
+        follower: Option<Uuid>,
+    ) -> Result<(), SchemaError> {
+        let why = match follower {
+            None if self.refuses_others() => format!(
+                "{keyspace}.{name} is a read-only standby, which only its follower writes to; write to its source, or run `messina promote`"
+            ),
+            None => return Ok(()),
+            Some(id) if self.is_followed_by(id) => return Ok(()),
+            Some(_) if self.is_followed() => format!(
+                "The follower is shut out: the follower {} has taken {keyspace}.{name} over",
+                self.follower
+            ),
+            Some(_) => {
+                let cause = self.cause.as_ref().map(|cause| format!(" ({cause})"));
+                let (state, cause) = (self.state, cause.unwrap_or_default());
+                format!("The follower is shut out: {keyspace}.{name} is {state}{cause}")
+            }
+        };
+        Err(SchemaError::invalid(why))
     }
 }

@@ -420,7 +420,7 @@ impl Table {
     /// Whether its replicas derive view updates. Those of a strongly consistent table are part of each write's transaction.
     #[must_use]
     pub fn derives_view_updates(&self) -> bool {
-        !self.views().is_empty() && !self.is_strongly_consistent
+        !self.views().is_empty() && !self.is_strongly_consistent && !self.is_being_copied()
     }
 
     /// Whether it is still eventually consistent, and is being converted to a strongly consistent table.
@@ -456,7 +456,7 @@ impl Table {
     #[inline]
     pub fn active_cdc_log(&self) -> Option<&CdcLog> {
         let log = self.dependents.cdc_log.as_ref();
-        log.filter(|_| self.options.cdc.enabled)
+        log.filter(|_| self.options.cdc.enabled && !self.is_being_copied())
     }
 
     /// Its standby state, if a follower has ever written to it.

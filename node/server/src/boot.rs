@@ -293,7 +293,7 @@ fn spawn_maintenance(
     spawn_until_stopped(
         tasks,
         "snapshot expiry",
-        Arc::clone(&shared.snapshots).run_expiry(),
+        Arc::clone(&shared.snapshots).run_expiry(Arc::clone(&shared.published)),
     )?;
     let suspended = suspended::run(shared.strong_replica_context(), raft_loss);
     spawn_until_stopped(tasks, "suspended replicas", suspended)?;

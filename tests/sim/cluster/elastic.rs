@@ -25,6 +25,7 @@ mod replication_changes;
 mod restore_records;
 mod row_digests;
 mod row_ttl;
+mod standby;
 mod streams;
 mod strong;
 mod strong_full_disk;

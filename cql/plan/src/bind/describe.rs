@@ -350,6 +350,7 @@ fn base_tables(keyspace: &Keyspace) -> impl Iterator<Item = &Table> {
         .tables
         .values()
         .filter(|table| table.view.is_none() && !table.is_cdc_log())
+        .filter(|table| !table.is_standby_positions())
         .map(|table| &**table)
 }
 

@@ -1,5 +1,7 @@
 //! ALTER TABLE: ADD, DROP, RENAME, masks, constraints, TTL, WITH.
 
+use std::sync::Arc;
+
 use cql_types::{ComponentOrder, CqlType, WriteTime};
 
 use super::cdc_log::{check_not_log, follow_option};
@@ -7,6 +9,7 @@ use super::column_rules::{check_constraints, check_ttl_column, checked_mask};
 use super::conversion::{check_views, set_mode};
 use super::follow_base::{altered_index_tables, altered_views};
 use super::rename::{rename_columns, rename_table};
+use super::standby;
 use super::table::{
     MAX_COLUMNS, check_counters, check_tombstone_gc, find, no_column, read_column,
     static_without_clustering,
@@ -19,7 +22,8 @@ use crate::column::{Column, ColumnKind, ColumnNumber, DroppedColumn};
 use crate::delta::Delta;
 use crate::error::SchemaError;
 use crate::keyspace::Keyspace;
-use crate::options::TransactionalMode;
+use crate::options::{Reader, TransactionalMode};
+use crate::standby::Standby;
 use crate::table::{Table, TableParts};
 use crate::types;
 
@@ -45,6 +49,7 @@ pub(super) fn alter(
     check_not_log(table, "alter")?;
     let mut parts = table.to_parts();
     let warnings = act(&alter.action, &mut parts, table, &keyspace, transaction)?;
+    standby::stop_for_restore(&mut parts, transaction)?;
     if unchanged(&parts, table) {
         return Ok(Delta {
             warnings,
@@ -52,6 +57,7 @@ pub(super) fn alter(
         });
     }
     parts.version = transaction.proposer.version();
+    standby::stamp(&mut parts, table, transaction);
     let (version, mut after) = (
         parts.version,
         Table::from_parts(parts).map_err(|error| table_error(&error))?,
@@ -171,6 +177,7 @@ fn unchanged(parts: &TableParts, table: &Table) -> bool {
         && parts.columns == table.columns()
         && parts.options == table.options
         && parts.dropped == table.dropped
+        && parts.dependents.standby == table.dependents.standby
 }
 
 fn add(
@@ -365,7 +372,16 @@ fn with(
             "ALTER TABLE WITH invoked, but no parameters found",
         ));
     }
-    let altered = table.options.with(properties, supports_table_options)?;
+    let mut options = Reader::all(properties)?.into_iter();
+    if let Some(option) = options.find(|option| option.name == Standby::NAME) {
+        parts.dependents.standby = Some(Arc::new(standby::read_option(option, table)?));
+    }
+    let others = properties.iter().filter(|(name, _)| name != Standby::NAME);
+    let others = Vec::from_iter(others.cloned());
+    if others.is_empty() {
+        return Ok(Vec::new());
+    }
+    let altered = table.options.with(&others, supports_table_options)?;
     if altered.id.is_some() {
         return Err(SchemaError::config("Cannot alter the id of a table").at("id"));
     }

@@ -26,7 +26,12 @@ pub trait Proposer {
         false
     }
 
-    /// Whether a change of a table ends a restore, whose rows its CDC log lacks.
+    /// Whether the statement is the step of a restore that marks its table.
+    fn begins_restore(&self) -> bool {
+        false
+    }
+
+    /// Whether a change of a table ends a restore or the copy of a standby, whose rows its CDC log lacks.
     fn ends_restore(&self, _before: &Table, _after: &Table) -> bool {
         false
     }

@@ -135,7 +135,9 @@ impl PlacementCache {
         let keyspaces = state.schema.keyspaces();
         for keyspace in keyspaces.filter(|one| one.kind == KeyspaceKind::User) {
             let tables = keyspace.tables.values();
-            let tables = tables.filter(|table| !cql_schema::is_staging_name(&table.name));
+            let tables = tables.filter(|table| {
+                !cql_schema::is_staging_name(&table.name) && !table.is_standby_positions()
+            });
             for table in tables.filter(|table| table.view.is_none() && !table.is_cdc_log()) {
                 let Some(map) = state.tablets.get(table.id) else {
                     continue;

@@ -80,6 +80,7 @@ impl Spaces {
                 let is_saved = keyspace.kind == KeyspaceKind::User
                     && table.view.is_none()
                     && !table.is_cdc_log()
+                    && !table.is_standby_positions()
                     && !cql_schema::is_staging_name(&table.name);
                 let user = is_saved.then(|| UserTable {
                     truncation: state.truncation(table.id).0,

@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use cql_schema::Table;
 use cql_types::{Space, TableId, Uuid, WriteTime, timeuuid_micros};
 use futures_util::future::LocalBoxFuture;
 use node_cluster::ClusterState;
-use node_env::{Reader, offload};
+use node_env::{Reader, injected_bug, offload};
 use node_group0::Retention;
 use node_local::LocalFrame;
 use node_storage::SpaceRange;
@@ -19,14 +20,14 @@ use system_tables::types::SpaceState;
 use crate::catalog::{Catalog, Names, SavedRange, local_ranges};
 use crate::deleted_replicas::grown_manifests;
 use crate::error::StepError;
-use crate::losses::Recorder;
+use crate::losses::{Recorder, has_partial_copy};
 use crate::manifest::{Content, Manifest, TAG_BYTES_MAX};
 use crate::store::Snapshots;
 
 /// The delay after a snapshot could not be saved.
 const SAVE_RETRY: Duration = Duration::from_secs(1);
 
-/// The seconds for which a node without automatic snapshots keeps a table that a restore has replaced.
+/// The seconds for which a node without automatic snapshots keeps a table that a restore or a follower has replaced.
 const REPLACED_TTL: u32 = 10 * 24 * 3_600;
 
 /// The [`Retention`] of a node.
@@ -80,10 +81,13 @@ impl AutoSnapshots {
             }
             if is_dropped {
                 verb = "dropped";
+            } else if has_partial_copy(before, table) {
+                continue;
             }
             let marker = before.restore_of(table);
             if ttl.is_some() && table.options.allow_auto_snapshot
                 || marker.is_some_and(|marker| marker.is_replacing())
+                || !is_dropped && keeps_old_rows(before, table)
             {
                 names.0.push(format!("{}.{}", table.keyspace, table.name));
             }
@@ -166,6 +170,11 @@ impl AutoSnapshots {
         let save = move || snapshots.save_automatic(&tag);
         Ok(offload(&self.snapshots.env.spawn, "save a snapshot", save).await??)
     }
+}
+
+/// Only its follower truncates a followed table, and the old rows may be all that there is if the source dies during the copy.
+fn keeps_old_rows(state: &ClusterState, table: &Table) -> bool {
+    table.is_followed() && !injected_bug!(state.local.bugs, CopyWithoutSnapshot)
 }
 
 /// The ids of the tables whose spaces a frame changes.

@@ -205,7 +205,10 @@ pub fn covers<'r>(
 
 /// Whether snapshots have the rows of a user table. Views are built again, and a CDC log begins anew.
 pub(crate) fn is_saved(table: &Table) -> bool {
-    table.view.is_none() && !table.is_cdc_log() && !is_staging_name(&table.name)
+    table.view.is_none()
+        && !table.is_cdc_log()
+        && !is_staging_name(&table.name)
+        && !table.is_standby_positions()
 }
 
 /// A catalog has a staging table only if that is asked for by its own name.

@@ -109,6 +109,7 @@ impl Recorder {
             .filter_map(|id| before.schema.table_by_id(id))
         {
             if is_saved(table)
+                && !has_partial_copy(before, table)
                 && after.schema.table_by_id(table.id).is_some()
                 && after.truncation(table.id) != before.truncation(table.id)
             {
@@ -122,6 +123,13 @@ impl Recorder {
             losses,
         })
     }
+}
+
+/// Whether a follower has already truncated a table for the copy that it is making. Another truncation then loses nothing,
+/// and must not hide the first one from an undo.
+pub(crate) fn has_partial_copy(state: &ClusterState, table: &Table) -> bool {
+    let standby = table.standby().filter(|_| table.is_being_copied());
+    standby.is_some_and(|standby| state.truncation(table.id) > standby.since)
 }
 
 fn time(state: &ClusterState) -> Option<i64> {

@@ -9,12 +9,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use backend::{Engine, Factory, OpenOptions};
-use cql_types::Space;
+use cql_types::{Space, TableId};
 use futures_util::future::LocalBoxFuture;
-use node_cluster::ReplicationChange;
+use node_cluster::{ClusterState, ReplicationChange};
 use node_env::files::{Access, read_all, remove_optional, replace_file};
 use node_env::{
-    ColdSort as _, Env, FileError, FileErrorKind, Published, Stopwatch, SyncPoint, offload,
+    ColdSort as _, Env, FileError, FileErrorKind, Published, Stopwatch, SyncPoint, injected_bug,
+    offload,
 };
 use node_storage::{
     LostRange, SNAPSHOT_ENGINE_EXTENSION, Storage, piece_format, read_known_engine_name,
@@ -524,11 +525,14 @@ impl Snapshots {
     ///
     /// # Cancel safety
     /// Safe.
-    pub fn run_expiry(self: Arc<Self>) -> LocalBoxFuture<'static, ()> {
-        Box::pin(self.expire_periodically())
+    pub fn run_expiry(
+        self: Arc<Self>,
+        states: Arc<Published<ClusterState>>,
+    ) -> LocalBoxFuture<'static, ()> {
+        Box::pin(self.expire_periodically(states))
     }
 
-    async fn expire_periodically(self: Arc<Self>) {
+    async fn expire_periodically(self: Arc<Self>, states: Arc<Published<ClusterState>>) {
         let (mut changes, mut verified) = (self.kept.subscribe(), Stopwatch::start());
         loop {
             while self.manifests.lock().is_empty() {
@@ -552,6 +556,7 @@ impl Snapshots {
             // The clock of purges does not follow a jump.
             let (now, mut all, mut automatic) = (self.env.clock.purge_seconds().0, self.all(), 0);
             all.cold_sort_by_key(|one| std::cmp::Reverse(one.created_at));
+            all.retain(|one| !awaits_copy(one, &states.load()));
             for one in all {
                 automatic += usize::from(one.content == Content::Kept);
                 if one.content == Content::Kept && automatic > SNAPSHOTS_MAX {
@@ -569,4 +574,17 @@ impl Snapshots {
             }
         }
     }
+}
+
+/// Whether a snapshot has the old rows of a standby's table whose new copy is not whole yet.
+fn awaits_copy(manifest: &Manifest, state: &ClusterState) -> bool {
+    let is_being_copied = |saved: &SavedTable| {
+        let table = state.schema.table_by_id(TableId(saved.id.uuid()));
+        let standby = table.filter(|table| table.is_being_copied());
+        let standby = standby.and_then(|table| table.standby());
+        standby.is_some_and(|standby| standby.since.0 <= manifest.created_at)
+    };
+    manifest.is_of_drop_or_truncate()
+        && manifest.catalog.tables.iter().any(is_being_copied)
+        && !injected_bug!(state.local.bugs, ExpireSnapshotDuringCopy)
 }

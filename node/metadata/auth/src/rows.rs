@@ -119,6 +119,7 @@ pub fn permission_rows_for_schema_change(
         match diff {
             // The permissions on its base table govern it.
             Diff::Created(table) if table.view.is_some() || table.is_cdc_log() => {}
+            Diff::Created(table) if table.is_standby_positions() => {}
             Diff::Created(table) => writer.grant_to_creator(&Resource::from(&**table)),
             Diff::Dropped(table) if delta.schema.keyspace(&table.keyspace).is_some() => {
                 writer.revoke_from_all(&Resource::from(&**table))

@@ -15,4 +15,8 @@ node_env::declare_bugs! {
     BallotFloorFromClock,
     /// A purge hold lasts only as long as the grace of its table, however short that is.
     ReleaseHoldEarly,
+    /// A write that was admitted before a change of its table's standby state is carried out after it.
+    IgnoreStandbyFence,
+    /// The views of a standby's table count as built during its copy, and its CDC generation outlasts that.
+    CopyKeepsViewsBuilt,
 }

@@ -21,6 +21,7 @@ pub(crate) fn standby_rows(diff: &Diff<Table>, at: WriteTime) -> Change<Group0> 
     }
     let row = standbys::Row {
         cause: standby.cause.clone(),
+        fenced_at: standby.fenced_at.0,
         follower: standby.follower,
         keyspace_name: table.keyspace.to_string(),
         read_only: standby.is_read_only,
@@ -48,6 +49,7 @@ pub(crate) fn load_standby(
     Ok(Some(Standby {
         state,
         since: WriteTime(row.since),
+        fenced_at: WriteTime(row.fenced_at),
         follower: row.follower,
         source: row.source,
         source_table: row.source_table,

@@ -8,6 +8,7 @@ use cql_mutation::{ReadCommand, ReadResult};
 use cql_schema::{Schema, Standby, Table};
 use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime, timeuuid_micros};
 use node_auth::{Access, AccessVersion};
+use node_env::injected_bug;
 use rpds::RedBlackTreeMapSync;
 use system_tables::catalog;
 use system_tables::system::{group0_history, raft_snapshot_config, tablets};
@@ -217,6 +218,21 @@ impl ClusterState {
     #[must_use]
     pub fn standby_of(&self, table: TableId) -> Option<&Standby> {
         self.schema.table_by_id(table)?.standby()
+    }
+
+    /// Writes to a table that were admitted before this time must fail, because its standby state has changed.
+    #[must_use]
+    pub fn standby_fence(&self, table: TableId) -> Option<WriteTime> {
+        let standby = self.standby_of(table);
+        let standby = standby.filter(|_| !injected_bug!(self.local.bugs, IgnoreStandbyFence));
+        standby.map(|standby| standby.fenced_at)
+    }
+
+    /// Whether a table gets rows that its views and its CDC log lack, by a restore or by the copy of a standby.
+    #[must_use]
+    pub fn is_being_filled(&self, table: &Table) -> bool {
+        self.restore_of(table).is_some()
+            || table.is_being_copied() && !injected_bug!(self.local.bugs, CopyKeepsViewsBuilt)
     }
 
     /// The comment of a table without the suffix that shows its restore.

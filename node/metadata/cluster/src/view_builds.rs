@@ -4,7 +4,7 @@
 //! every replica that is read has reported it, in the state to which that command is applied. The replicas of a tablet take
 //! turns, so as a rule only the first one has work. A strongly consistent tablet needs only one of its replicas.
 //!
-//! A restore sets `is_built` to false, and it stays so until the view is [rebuilt](ViewRebuild).
+//! A restore or the copy of a standby sets `is_built` to false, and it stays so until the view is [rebuilt](ViewRebuild).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -49,7 +49,7 @@ impl BuiltTokens {
 /// How far a view is that a restore of its base table has made incomplete.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ViewRebuild {
-    /// Rows may still be imported, so no node builds it yet.
+    /// Rows may still be imported, or copied by a follower, so no node builds it yet.
     AwaitsRestore,
     /// It was emptied when the restore ended, and is being built.
     Running,
@@ -134,7 +134,8 @@ impl ClusterState {
             return None;
         }
         let base = self.schema.table_by_id(view)?.view.as_ref()?.base;
-        if self.restore_by_id(base).is_some() {
+        let base = self.schema.table_by_id(base);
+        if base.is_some_and(|base| self.is_being_filled(base)) {
             return Some(ViewRebuild::AwaitsRestore);
         }
         Some(match self.view_violation(view) {

@@ -5,6 +5,12 @@ pub(crate) use node_cluster::bugs::{
 };
 
 node_env::declare_bugs! {
+    /// A follower that is shut out changes the definition of a table.
+    AdmitAnyFollower,
+    /// A TRUNCATE does not go by the standby state that its table has when it commits.
+    TruncateAnyStandby,
+    /// A change of a standby state returns without waiting for the writes that were admitted before.
+    ChangeStandbyWithoutBarrier,
     /// A conversion ends although its tablets have moved since their replicas were compared.
     ConvertChangedTablets,
     /// Grants do not follow changes of the schema, so those on a renamed table stay with its former name.

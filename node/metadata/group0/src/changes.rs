@@ -20,6 +20,7 @@ mod propose;
 mod renames;
 mod restores;
 mod role_ids;
+mod standby;
 mod topology;
 mod truncate;
 mod view_rebuilds;
@@ -132,7 +133,7 @@ impl PendingChanges {
         self.queue.push_back(request);
     }
 
-    /// Whether a truncation, or the beginning of CDC, waits for the other nodes.
+    /// Whether a truncation, the beginning of CDC or a standby state waits for the other nodes.
     pub(crate) const fn awaits_all_nodes(&self) -> bool {
         self.truncate.is_some() || self.capture.is_some()
     }
@@ -394,7 +395,7 @@ impl PendingChanges {
             });
             return None;
         }
-        if outcome.captured.is_empty() {
+        if outcome.captured.is_empty() && outcome.fenced.is_empty() {
             return Some(outcome);
         }
         self.capture = Some(PendingCapture {

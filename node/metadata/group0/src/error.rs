@@ -165,7 +165,7 @@ pub enum TimeoutCause {
     ReplicaDown(HostId),
     /// A replica of a table that is to capture its changes, with enough others for a quorum.
     #[error(
-        "host {0} is among unreachable replicas that could acknowledge writes without CDC; start or remove them, and repeat the statement"
+        "host {0} is among unreachable replicas that could acknowledge writes without CDC, or to a read-only standby; start or remove them, and repeat the statement"
     )]
     UncapturedQuorum(HostId),
     /// The node has installed a snapshot whose history does not tell whether the change was applied.

@@ -25,6 +25,7 @@ use crate::replication_warnings::unfinished_warning;
 use crate::reports::Reports;
 use crate::request::{
     Author, ChangeKind, ChangeOutcome, ConversionStep, MigrationStep, SchemaBatch,
+    TruncateStatement,
 };
 use crate::rows::history;
 
@@ -294,7 +295,7 @@ impl Group0Handle {
             .await
     }
 
-    /// Removes all rows of a table that were written before. The table must still have its `name`, if one is given.
+    /// Removes all rows of a table that were written before. The table must still allow the `statement`, if one asks for it.
     /// A `timeout` replaces the node's option.
     ///
     /// # Errors
@@ -306,7 +307,7 @@ impl Group0Handle {
     pub async fn truncate(
         &self,
         table: TableId,
-        name: Option<Arc<str>>,
+        statement: Option<TruncateStatement>,
         timeout: Option<Duration>,
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
@@ -329,7 +330,7 @@ impl Group0Handle {
             return outcome.map_err(|error| SchemaError::invalid(error.to_string()).into());
         }
         let timeout = timeout.unwrap_or_else(|| self.timeouts.load().truncate);
-        self.request(ChangeKind::Truncate(table, name), description, timeout)
+        self.request(ChangeKind::Truncate(table, statement), description, timeout)
             .await
     }
 

@@ -98,6 +98,7 @@ pub use options::{ChangeTimeouts, Group0Options, LogRetention, RelayOptions};
 pub use reports::{DeliveryStatus, HealingStatus, Reports};
 pub use request::{
     Author, BatchStatement, ChangeOutcome, ConversionStep, MigrationStep, SchemaBatch,
+    TruncateStatement,
 };
 pub use retention::{Retention, is_partial_snapshot};
 pub use rows::raft::committed_terms;

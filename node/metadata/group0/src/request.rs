@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::Mutation;
-use cql_schema::{Change, Schema, SchemaChange, SchemaError};
+use cql_schema::{Change, Schema, SchemaChange, SchemaError, Table};
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{Access, AccessChange, GuardrailCounters, Guardrails, Login};
 use node_cluster::backups::BackupChange;
@@ -55,8 +55,8 @@ pub(crate) enum ChangeKind {
     Migration(MigrationStep),
     /// As `UpdateNode`; if that founds the cluster, its roles and service levels start at version 1.
     FoundAtVersion1(Versions),
-    /// Removes all rows of a table, unless it no longer has the name that its statement gave.
-    Truncate(TableId, Option<Arc<str>>),
+    /// Removes all rows of a table, for a statement or for the node itself.
+    Truncate(TableId, Option<TruncateStatement>),
     /// Reports the base tokens from which this node has built a view.
     ViewBuild(TableId, BuiltTokens),
     /// Keeps the unique index with this table, whatever its build finds.
@@ -143,11 +143,22 @@ pub trait BatchStatement: Debug + Send + Sync {
     fn compile(&self, schema: &Schema) -> Result<Change, SchemaError>;
 }
 
+/// A client's TRUNCATE.
+#[derive(Debug, Clone)]
+pub struct TruncateStatement {
+    /// The name that the table must still have.
+    pub name: Arc<str>,
+    /// The ID of the follower, if one sends it.
+    pub follower: Option<Uuid>,
+}
+
 /// Who changes the schema, and within which bounds.
 #[derive(Debug, Clone, Default)]
 pub struct Author {
     /// `None` on a node without logins.
     pub login: Option<Login>,
+    /// The ID of the follower, if it is one.
+    pub follower: Option<Uuid>,
     /// Those of this node.
     pub guardrails: Arc<Guardrails>,
     /// How often they are triggered.
@@ -177,12 +188,14 @@ pub struct ChangeOutcome {
     pub is_noop: bool,
     /// The views and global indexes that a schema batch has created.
     pub builds: Vec<TableId>,
+    /// The tables whose standby state it has set. The caller must fence off the older writes to their Raft groups.
+    pub fenced: Vec<Arc<Table>>,
     /// The requests for the changes of replication that a schema batch has begun, or found pending.
     pub(crate) moves: Vec<Uuid>,
     /// Whether more commands must follow.
     pub(crate) is_partial: bool,
     /// The tables whose writes must all be captured before the response is sent.
-    pub(crate) captured: Vec<TableId>,
+    pub(crate) captured: Box<[TableId]>,
 }
 
 /// A step of the conversion of a table. Each has no effect unless the conversion is in the stage that precedes it.

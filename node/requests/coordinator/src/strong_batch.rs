@@ -234,6 +234,9 @@ impl StrongBatch {
             if let Some(table) = state.first_replaced(batch.tables(), planned) {
                 return Err(WriteError::no_table(table));
             }
+            if state.is_any_fenced(batch.tables(), planned) {
+                return Err(WriteError::standby_changed());
+            }
             let context = context.at_version(state.topology.version);
             let writing =
                 Rc::unwrap_or_clone(batch).write_unisolated(&batchlog, state, cause, context);
@@ -253,6 +256,10 @@ impl StrongBatch {
             &batchlog.strong.views.local,
             cause == NoTransaction::Contended,
         );
+        // The batchlog would complete what the leaders refuse.
+        if local.state().is_any_fenced(self.tables(), state.time()) {
+            return Err(WriteError::standby_changed());
+        }
         let warning = |is_logged| NotIsolated { cause, is_logged };
         let note_contention = || {
             if is_contended {

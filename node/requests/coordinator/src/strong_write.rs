@@ -1,18 +1,20 @@
 //! Writes to strongly consistent tables: one operation for each partition, to the Raft leader of its tablet.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Bound, RangeInclusive};
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_mutation::{
-    ConditionalResult, ConditionalUpdate, CounterUpdate, Mutation, MutationsByPartition,
+    ColumnSet, ConditionalResult, ConditionalUpdate, CounterUpdate, Mutation, MutationsByPartition,
+    PageLimit, Partitions, ReadCommand,
 };
 use cql_schema::Table;
 use cql_types::{TableId, Token, WriteTime};
 use futures_util::future::LocalBoxFuture;
 use futures_util::{StreamExt as _, stream};
-use node_replica::{NoResponse, RequestContext, ShardView, WriteCause, WriteError};
+use node_replica::{NoResponse, ReadMode, RequestContext, ShardView, WriteCause, WriteError};
 use node_strong::{AttemptBytes, Operation, Outcome, StrongClient};
 use tokio::sync::oneshot;
 
@@ -227,6 +229,43 @@ impl StrongWriter {
                 Box::pin(write_each(writes)).await
             }
         }
+    }
+
+    /// Commits a fence in the groups of some tokens, and waits for the transactions that were prepared before it.
+    pub(crate) async fn fence(
+        &self,
+        table: &Arc<Table>,
+        tokens: RangeInclusive<Token>,
+        context: RequestContext,
+    ) -> Result<(), WriteError> {
+        let mut next = Some(*tokens.start());
+        // More than once if the tablet has been split since.
+        while let Some(first) = next.filter(|first| tokens.contains(first)) {
+            let last = self.client.commit_fence(table, first, context).await?;
+            let range = Partitions::Range {
+                start: Bound::Included(first),
+                end: Bound::Included(last),
+            };
+            // Only its barrier matters.
+            let read = ReadCommand {
+                columns: ColumnSet::new(),
+                page: PageLimit {
+                    rows: 1,
+                    visits: 2,
+                    ..PageLimit::NONE
+                },
+                ..ReadCommand::all_of(table, range, self.views.clock.expiry_seconds())
+            };
+            let read = self
+                .client
+                .read(table, &read, ReadMode::Paged, context)
+                .await;
+            read.map_err(|why| {
+                WriteError::Unreachable(WriteCause::Remote(why.to_string().into()))
+            })?;
+            next = last.next();
+        }
+        Ok(())
     }
 
     /// A write time for each mutation, which the log of its tablet has committed: earlier writes are below it, and later ones

@@ -12,6 +12,7 @@ use cql_types::{Consistency, Uuid};
 use node_auth::{Access, AccessError, Login, User, is_public};
 use node_cluster::ClusterState;
 use node_coordinator::{CoordinatorOptions, RequestOptions};
+use node_env::injected_bug;
 use node_group0::authorize_schema_change;
 use tokio::sync::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -50,6 +51,7 @@ pub(crate) struct Caller {
 /// What a statement that is carried out later keeps of its caller.
 pub(crate) struct Requester {
     pub(crate) login: Option<Login>,
+    pub(crate) follower: Option<Uuid>,
     /// Of its request, if that is audited.
     pub(crate) trail: Option<Arc<AuditTrail>>,
     /// Held while a hash or a list is made. With one at a time for each connection, none gets far ahead of the others, or has
@@ -60,9 +62,10 @@ pub(crate) struct Requester {
 impl Caller {
     /// One without a connection, who can only be checked.
     #[cold]
-    pub(crate) fn of_user(user: User) -> Self {
+    pub(crate) fn of_user(user: User, rights: &Rights) -> Self {
         Self {
             user: Some(user),
+            rights: Some(Arc::new(rights.clone())),
             ..Self::default()
         }
     }
@@ -75,6 +78,7 @@ impl Caller {
         self.is_data_connection.set(true);
         Requester {
             login: self.login().cloned(),
+            follower: self.follower,
             trail: self.trail.clone(),
             offload_lock: Arc::clone(&self.offload_lock),
         }
@@ -154,6 +158,12 @@ impl Caller {
                     user.was_allowed(permission, table)
                 })
         };
+        let may_write = |table: &Table| {
+            table.standby().is_none_or(|standby| match self.follower {
+                None => !standby.refuses_others(),
+                Some(id) => standby.is_followed_by(id) && was_allowed(Permission::Alter, table),
+            })
+        };
         let is_cached = match &statement.kind {
             _ if self.trail.is_some() || statement.functions.is_some() => false,
             StatementKind::Read(select) => {
@@ -163,11 +173,16 @@ impl Caller {
             }
             StatementKind::Write(WriteStatement::One(plan)) => {
                 was_allowed(Permission::Modify, plan.table())
+                    && may_write(plan.table())
                     && (!plan.discloses_values()
                         || (was_allowed(Permission::Select, plan.table())
                             && plan.tested_masks().next().is_none()))
             }
-            StatementKind::Transaction(_) => self.user.is_none() && self.is_data_connection.get(),
+            StatementKind::Transaction(transaction) => {
+                self.user.is_none()
+                    && self.is_data_connection.get()
+                    && (transaction.plan.writes()).all(|write| may_write(write.table()))
+            }
             _ => false,
         };
         if is_cached {
@@ -203,7 +218,26 @@ impl Caller {
                 &state.schema,
             );
         }
-        result.map_err(|error| failure::access(&error, sent.unwrap_or(&statement.text)))
+        result.map_err(|error| failure::access(&error, sent.unwrap_or(&statement.text)))?;
+        try_written_tables(&statement.kind, &|table| self.check_standby(table, state))
+    }
+
+    /// Rejects a write that the standby state of its table does not allow.
+    #[inline]
+    fn check_standby(&self, table: &Table, state: &ClusterState) -> Result<(), ErrorBody> {
+        let standby = table.standby();
+        let Some(standby) = standby.filter(|_| !injected_bug!(state.local.bugs, AdmitAnyWriter))
+        else {
+            return Ok(());
+        };
+        let checked = standby.check_writer((&table.keyspace, &table.name), self.follower);
+        checked.map_err(|error| failure::invalid(error.message))?;
+        // Anybody can read the ID of the follower, and send it.
+        if self.follower.is_some() && !injected_bug!(state.local.bugs, TrustFollowerId) {
+            let allowed = self.check_table(Permission::Alter, table);
+            allowed.map_err(|why| failure::invalid(format!("The follower is shut out: {why}")))?;
+        }
+        Ok(())
     }
 
     /// What an execution checks if nothing is denied. A caller without a login gets through all of those checks.
@@ -427,7 +461,36 @@ impl Caller {
         if !is_public(table) {
             self.is_data_connection.set(true);
         }
+        if table.is_standby_positions() {
+            return self.check(|user| self.check_positions(user, permission, table));
+        }
         self.check(|user| user.check_table(permission, table))
+    }
+
+    /// The positions of a standby are for those who may alter one of the followed tables of their keyspace.
+    #[cold]
+    fn check_positions(
+        &self,
+        user: &User,
+        permission: Permission,
+        positions: &Table,
+    ) -> Result<(), AccessError> {
+        let state = self.rights.as_ref().map(|rights| rights.states.load());
+        let keyspaces = state.iter();
+        let keyspaces = keyspaces.filter_map(|state| state.schema.keyspace(&positions.keyspace));
+        let tables = keyspaces.flat_map(|keyspace| keyspace.tables.values());
+        let mut followed = tables.filter(|table| table.is_followed());
+        if followed.any(|table| self.check_table(Permission::Alter, table).is_ok()) {
+            return Ok(());
+        }
+        // A grant on the whole keyspace may show them, but changes them only if it has ALTER.
+        let is_read = permission == Permission::Select;
+        let needed = if is_read {
+            permission
+        } else {
+            Permission::Alter
+        };
+        user.check_table(needed, positions)
     }
 
     fn check(
@@ -435,5 +498,26 @@ impl Caller {
         check: impl FnOnce(&User) -> Result<(), AccessError>,
     ) -> Result<(), AccessError> {
         self.user.as_ref().map_or(Ok(()), check)
+    }
+}
+
+/// Calls `check` with each table whose rows a statement may change.
+#[inline]
+pub(crate) fn try_written_tables<E>(
+    kind: &StatementKind,
+    check: &impl Fn(&Table) -> Result<(), E>,
+) -> Result<(), E> {
+    let kind = match kind {
+        StatementKind::Explain(explain) if explain.analyzes => &explain.explained,
+        kind => kind,
+    };
+    match kind {
+        StatementKind::Write(write) => write.plans().iter().try_for_each(|one| check(one.table())),
+        StatementKind::Transaction(one) => one.plan.writes().try_for_each(|one| check(one.table())),
+        StatementKind::Utility(utility) => match &utility.kind {
+            UtilityKind::Group0(Group0Statement::Truncate(table, _)) => check(table),
+            _ => Ok(()),
+        },
+        StatementKind::Read(_) | StatementKind::Use(_) | StatementKind::Explain(_) => Ok(()),
     }
 }

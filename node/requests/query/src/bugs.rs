@@ -13,4 +13,14 @@ node_env::declare_bugs! {
     ReadmitByFormerName,
     /// A statement keeps its ID when a rename gives a bind marker another type.
     KeepIdOfRetypedStatement,
+    /// A write is admitted whatever the standby state of its table is.
+    AdmitAnyWriter,
+    /// Whoever sends the ID of the follower may write as it.
+    TrustFollowerId,
+    /// A table is stopped without closing its position.
+    StopWithoutClosing,
+    /// Somebody else writes to a followed table, and its follower is not told.
+    WriteWithoutNote,
+    /// A write to a strongly consistent table goes on although its follower could not be told.
+    WriteAfterFailedNote,
 }

@@ -17,6 +17,7 @@ use crate::counters::AccessCounters;
 use crate::limits::{QueryLimits, QueryOptions};
 use crate::login_delay::{LoginAttempt, LoginDelay, LoginDelayed};
 use crate::login_kind::{LoginKind, PerKind};
+use crate::other_writes::OtherWrites;
 use crate::policy::Policy;
 use crate::rate_limit::RateLimiter;
 use crate::request_memory::RequestMemory;
@@ -47,6 +48,7 @@ pub struct Clients {
     pub providers: Published<Vec<Arc<dyn IdentityProvider>>>,
     login_delay: Arc<PerKind<LoginDelay>>,
     pub(crate) rate_limiter: RateLimiter,
+    pub(crate) other_writes: OtherWrites,
     /// Prepared statements.
     pub statements: StatementCache,
     pub(crate) code: CodeCache,
@@ -84,6 +86,7 @@ impl Clients {
             login_delay: Arc::default(),
             providers: Published::new(Vec::new()),
             rate_limiter: RateLimiter::default(),
+            other_writes: OtherWrites::default(),
             statements: StatementCache::new(options.statement_bytes),
             code: CodeCache::new(length_usize(options.code_bytes)),
             connected: (0..shards).map(|_| Arc::default()).collect(),

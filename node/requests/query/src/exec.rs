@@ -8,6 +8,7 @@
 //!
 //! `executor` dispatches to the file of each kind of statement: `read`, `feed`, `write`, `conditional`, `batch`, `follower_batch`, `transaction`, `ddl`, `schema_batch`, `prune`, `describe`, `list`, `explain`.
 //! `forwarded` runs the transactions that other nodes send to their leader.
+//! `other_writers` tells the follower of a standby what others are about to write.
 //! What this shard can do by itself runs inline and costs no task and no queue; what another shard can do costs an entry in
 //! its queue; only the rest becomes a future.
 //! The context of a response is one value, a `RowsReply` or a `WriteReply`, whether it is sent now or later.
@@ -40,6 +41,7 @@ mod generated;
 mod large_request;
 mod list;
 mod offload;
+mod other_writers;
 mod outcome;
 mod pacer;
 mod prune;

@@ -71,7 +71,10 @@ pub(crate) fn write(error: &WriteError, consistency: Consistency, kind: WriteTyp
         WriteError::NotLogged { .. } => {
             unknown_write(error.to_string(), consistency, WriteType::BatchLog)
         }
-        WriteError::Overloaded { .. } => ErrorBody::new(ErrorKind::Overloaded, error.to_string()),
+        // Drivers repeat a request that gets this code, and it is then admitted again.
+        WriteError::Overloaded { .. } | WriteError::Rejected(WriteCause::StandbyChanged) => {
+            ErrorBody::new(ErrorKind::Overloaded, error.to_string())
+        }
         WriteError::Rejected(WriteCause::Condition(ConditionError::Constraint(_))) => {
             invalid(error.to_string()).with_code(DiagnosticCode::Constraint.as_str())
         }

@@ -37,6 +37,7 @@ mod login_delay;
 mod login_kind;
 mod look_ahead;
 mod network_access;
+mod other_writes;
 mod outbound;
 mod password_login;
 mod peek;

@@ -126,7 +126,7 @@ impl Rights {
             if user.login.direct_roles().is_empty() {
                 return Err(login_ended());
             }
-            check(&Caller::of_user(user), &state)
+            check(&Caller::of_user(user, self), &state)
         })
     }
 }

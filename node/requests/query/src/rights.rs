@@ -8,6 +8,7 @@ use node_cluster::ClusterState;
 use node_env::Published;
 
 /// A login, and the versions that its rights were taken from. A connection's requests share it, on any thread.
+#[derive(Clone)]
 pub(crate) struct Rights {
     pub(crate) login: Login,
     pub(crate) states: Published<ClusterState>,

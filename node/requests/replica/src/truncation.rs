@@ -44,7 +44,8 @@ pub fn tables_of(mutations: &[Mutation]) -> impl Iterator<Item = TableId> + Clon
     mutations.iter().map(|mutation| mutation.table)
 }
 
-/// Rejects mutations that were planned in the state of that time, if a table is gone or another one has its id.
+/// Rejects mutations that were planned in the state of that time, if a table is gone, another one has its id, or its
+/// standby state has changed.
 pub fn check_same_tables(
     state: &ShardView,
     mutations: &[Mutation],
@@ -52,6 +53,9 @@ pub fn check_same_tables(
 ) -> Result<(), WriteError> {
     match state.first_replaced(tables_of(mutations), planned) {
         Some(table) => Err(WriteError::no_table(table)),
+        None if state.is_any_fenced(tables_of(mutations), planned) => {
+            Err(WriteError::standby_changed())
+        }
         None => Ok(()),
     }
 }

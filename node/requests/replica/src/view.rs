@@ -63,6 +63,9 @@ pub struct Route {
     host: HostId,
     truncation: WriteTime,
     created_with_id: Option<WriteTime>,
+    standby_fence: Option<WriteTime>,
+    /// The later of those two.
+    planned_min: WriteTime,
     columns: Option<KnownColumns>,
     /// Ascending.
     ranges: Rc<[SpaceRange]>,
@@ -125,6 +128,27 @@ impl Route {
     #[inline]
     pub fn is_newer_than(&self, time: WriteTime) -> bool {
         self.created_with_id.is_some_and(|created| created > time)
+    }
+
+    /// Whether a write that was planned in the state of that time may be applied, as far as its table is concerned.
+    #[inline]
+    pub(crate) fn takes_planned(&self, time: WriteTime) -> bool {
+        self.planned_min <= time
+    }
+
+    /// Whether a write that was admitted at that time must fail, because the table's standby state has changed since.
+    #[must_use]
+    #[inline]
+    pub fn is_fenced_since(&self, admitted: WriteTime) -> bool {
+        self.standby_fence.is_some_and(|fence| fence > admitted)
+    }
+
+    /// The same for one that was admitted under this definition.
+    #[must_use]
+    #[inline]
+    pub fn has_fenced(&self, table: &Table) -> bool {
+        self.standby_fence
+            .is_some_and(|fence| Some(fence.0) > timeuuid_micros(&table.version))
     }
 
     /// Whether a definition is that of a dropped table with the same id.
@@ -197,7 +221,7 @@ impl Route {
     #[inline]
     pub fn captured_table(&self) -> Option<&Arc<Table>> {
         let table = self.with_cdc_log.as_ref();
-        table.filter(|table| table.options.cdc.enabled)
+        table.filter(|table| table.active_cdc_log().is_some())
     }
 
     /// The nodes that are read for a token.
@@ -376,6 +400,17 @@ impl ShardView {
         tables.into_iter().find(is_replaced)
     }
 
+    /// Whether one of these tables [is fenced](Route::is_fenced_since) since that time.
+    #[must_use]
+    pub fn is_any_fenced(
+        &self,
+        tables: impl IntoIterator<Item = TableId>,
+        time: WriteTime,
+    ) -> bool {
+        let mut routes = tables.into_iter().filter_map(|table| self.route(table));
+        routes.any(|route| route.is_fenced_since(time))
+    }
+
     /// Whether a write to these tables is not fenced off.
     #[inline]
     pub(crate) fn permits(
@@ -488,6 +523,8 @@ impl ShardView {
         } else {
             (self.view_updaters(table, ViewUpdater::new), Vec::new())
         };
+        let (created_with_id, standby_fence) =
+            (self.created_with_id(table), self.standby_fence(table));
         Some(Route {
             with_cdc_log: (self.schema.table_by_id(table))
                 .filter(|table| table.dependents.cdc_log.is_some())
@@ -506,7 +543,9 @@ impl ShardView {
             factors: self.factors(table).unwrap_or_default(),
             host: local.host_id,
             truncation: self.state.truncation(table),
-            created_with_id: self.state.created_with_id(table),
+            created_with_id,
+            standby_fence,
+            planned_min: created_with_id.max(standby_fence).unwrap_or(WriteTime::MIN),
             columns: KnownColumns::of(&self.state, table),
             tablets: tablets.clone(),
             ranges,
@@ -561,7 +600,9 @@ impl ShardView {
         table: TableId,
         new: impl Fn(Arc<Table>, Arc<Table>) -> Result<U, DecodeError>,
     ) -> Vec<U> {
-        let Some(base) = self.schema.table_by_id(table) else {
+        // The views of a standby are built when its copy has ended.
+        let base = self.schema.table_by_id(table);
+        let Some(base) = base.filter(|base| !base.is_being_copied()) else {
             return Vec::new();
         };
         let updaters = self.schema.views_of(base).filter_map(|view| {

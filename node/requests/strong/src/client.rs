@@ -31,6 +31,7 @@ use crate::handle::StrongHandle;
 use crate::operation::{Operation, Outcome, Refusal, Response};
 use crate::request::{self, Header};
 use crate::service::{ForwardedHandler, POLL_INTERVAL, StrongService, lowest_tokens};
+use crate::standby::needs_admission;
 
 /// The pause between the attempts of a request.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(2), PAUSE_MAX);
@@ -592,6 +593,9 @@ impl StrongClient {
                 .route(table.id)
                 .filter(|route| !route.has_replaced(table));
             let route = route.ok_or_else(|| WriteError::no_table(table.id))?;
+            if route.has_fenced(table) && needs_admission(operation) {
+                return Err(WriteError::standby_changed());
+            }
             if operation.needs_transaction(&route) {
                 return Err(WriteError::Unreachable(WriteCause::AffectsViews));
             }

@@ -12,6 +12,7 @@ use crate::groups::{Groups, id_of};
 use crate::handle::Request;
 use crate::holders::Holder;
 use crate::operation::{Operation, Outcome, Refusal, Response};
+use crate::standby::needs_admission;
 use crate::{copy, freeze, survivor};
 
 pub(crate) fn dispatch(mut request: Request, groups: &mut Groups, cx: &mut Context) {
@@ -30,6 +31,11 @@ pub(crate) fn dispatch(mut request: Request, groups: &mut Groups, cx: &mut Conte
         .and_then(|id| cx.state.schema.table_by_id(id));
     let newest = base.or_else(|| route.as_ref()?.captured_table());
     if let Some(table) = newest.filter(|table| !Arc::ptr_eq(table, &request.table)) {
+        // The leader could not tell any more under which standby state it was admitted.
+        let is_fenced = (route.as_ref()).is_some_and(|route| route.has_fenced(&request.table));
+        if is_fenced && needs_admission(&request.operation) {
+            return request.responder.retry(None);
+        }
         request.table = Arc::clone(table);
     }
     // An import repeats this with the state that it began with, which may name a former shard.

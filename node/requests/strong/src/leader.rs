@@ -26,6 +26,7 @@ use crate::invariants::assert_time_rises;
 use crate::operation::{Operation, Outcome, Refusal};
 use crate::overlay::Overlay;
 use crate::participant::Participant;
+use crate::standby::needs_admission;
 use crate::tablet_time::{agreed_time, is_future, second_of, start_of};
 use crate::transaction::records::{CommittedWrite, Records};
 use crate::transaction::step::{TRANSACTION_WRITE_BYTES_MAX, only_key};
@@ -524,6 +525,9 @@ impl Leader {
             && !injected_bug!(cx.bugs, WriteWithoutNewView)
             // It has been queued, and has read its rows, under other CDC options.
             || captured.is_some_and(|newest| newest.version != table.version)
+            // Or it was admitted under another standby state.
+            || route.as_ref().is_some_and(|route| route.has_fenced(table))
+                && needs_admission(&request.operation)
         {
             return request.responder.retry(Some(cx.state.local.host_id));
         }

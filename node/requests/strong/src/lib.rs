@@ -65,6 +65,7 @@ mod rewrite;
 mod service;
 mod shard_move;
 mod sized;
+mod standby;
 mod survey;
 mod survivor;
 mod suspension;

@@ -124,6 +124,9 @@ fn accepts_write(request: &Request, id: TransactionId, cx: &Context) -> bool {
         if base > Some(id.change_time().0) && !injected_bug!(cx.bugs, WriteWithoutNewView) {
             return false;
         }
+        if route.is_fenced_since(id.change_time()) {
+            return false;
+        }
         // A truncation has deleted the rows that were read, and a merge waits for the last record.
         let group = route.tablet(request.token).raft_group.as_deref();
         route.truncation() <= id.change_time() && !group.is_some_and(|one| cx.is_frozen(one))

@@ -25,6 +25,7 @@ use crate::envelope::take_shard;
 use crate::handle::{self, Responder, StrongHandle};
 use crate::operation::{Operation, Outcome, Refusal, Response};
 use crate::request::{self, Header, schema_time};
+use crate::standby::needs_admission;
 use crate::tablet_time::{
     AHEAD_SECONDS_MAX, ReadTime, agreed_time, is_future, second_of, start_of,
 };
@@ -381,6 +382,13 @@ impl StrongService {
             .await_table(header, request.deadline)
             .await
             .ok_or(Refusal::Retry(None))?;
+        // Its coordinator fails it once it knows the new standby state. The leader sees only this node's table.
+        if table.standby().is_some()
+            && self.local.state().standby_fence(table.id) > Some(WriteTime(header.schema_time))
+            && needs_admission(&operation)
+        {
+            return Err(Refusal::Retry(None));
+        }
         if operation.is_write()
             && table.is_counter() != matches!(operation, Operation::Increment(_))
         {

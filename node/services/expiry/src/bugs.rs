@@ -7,4 +7,6 @@ node_env::declare_bugs! {
     ExpireByOneReplica,
     /// Rows expire by a clock that has not proved stable.
     ExpireByUnprovenClock,
+    /// The rows of a standby expire by its own clock, although the follower may yet bring their renewal.
+    ExpireOnStandby,
 }

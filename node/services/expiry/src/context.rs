@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_schema::Table;
+use cql_schema::{Standby, Table};
 use node_cluster::ClusterState;
 use node_config::Config;
-use node_env::{Env, Published};
+use node_env::{Env, Published, injected_bug};
 use node_group0::Group0Handle;
 use node_liveness::Liveness;
 
@@ -41,8 +41,15 @@ impl ExpiryContext {
             return Err(ExpiryError::Disabled);
         }
         // A restore may bring a row before its renewal.
-        if self.published.load().restore_of(table).is_some() {
+        let state = self.published.load();
+        if state.restore_of(table).is_some() {
             return Err(ExpiryError::Restoring);
+        }
+        let standby = state.standby_of(table.id);
+        if standby.is_some_and(Standby::suspends_expiry)
+            && !injected_bug!(self.env.bugs, ExpireOnStandby)
+        {
+            return Err(ExpiryError::Standby);
         }
         Cutoff::now(&self.env)
     }

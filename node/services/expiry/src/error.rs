@@ -17,6 +17,8 @@ pub(crate) enum ExpiryError {
     UnstableClock,
     #[error("the table is being restored")]
     Restoring,
+    #[error("the table is a standby, whose rows expire on its source")]
+    Standby,
     #[error("the table has been altered, truncated or dropped")]
     TableChanged,
     #[error("cannot confirm that the schema is current: {0}")]
@@ -43,6 +45,7 @@ impl ExpiryError {
             | Self::UncheckedClock
             | Self::UnstableClock
             | Self::Restoring
+            | Self::Standby
             | Self::TableChanged
             | Self::Unconfirmed(_)
             | Self::Scan(_)

@@ -141,7 +141,14 @@ fn unchanged_table(
             && state.truncation(id).0 == comparison.truncation
     });
     let why = "the table was altered, truncated or dropped meanwhile";
-    table.cloned().ok_or_else(|| permanent(why))
+    let table = table.ok_or_else(|| permanent(why))?;
+    let standby = table.standby().filter(|_| comparison.writes);
+    if standby.is_some_and(|standby| standby.is_followed() || standby.refuses_others()) {
+        return Err(permanent(
+            "the table is a standby; restore the rows on its source, or run `messina promote`",
+        ));
+    }
+    Ok(Arc::clone(table))
 }
 
 impl<'p> Page<'p> {

@@ -11,7 +11,7 @@ use cql_types::Consistency::{All, One};
 use node_cluster::ClusterFeature;
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{InjectedBug, InjectedBugs};
-use node_group0::Author;
+use node_group0::{Author, TruncateStatement};
 use node_snapshot::Id;
 use rstest::rstest;
 use tokio::time::{sleep, timeout};
@@ -293,7 +293,11 @@ fn a_truncation_spares_a_table_that_has_lost_its_name() {
         let planned = member.state().schema.table("k", "t").unwrap().id;
         member.run(One, SWAP).await;
         let group0 = &member.node.shared.group0;
-        let truncating = group0.truncate(planned, Some("t".into()), None, "TRUNCATE k.t");
+        let statement = TruncateStatement {
+            name: "t".into(),
+            follower: None,
+        };
+        let truncating = group0.truncate(planned, Some(statement), None, "TRUNCATE k.t");
         let _maybe_refused = truncating.await;
         member.keys("k.u").await == all_keys()
     });

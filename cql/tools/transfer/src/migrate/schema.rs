@@ -79,13 +79,20 @@ pub(super) async fn keyspaces(from: &Cluster, named: &[&String]) -> Result<Vec<S
     Ok(chosen)
 }
 
+/// The name and the comment of the table in which a standby keeps its positions.
+const POSITIONS: (&str, &str) = (
+    "messina_standby",
+    "Internal: the positions of the standby's follower",
+);
+
 /// The tables that hold a keyspace's data.
 pub(super) async fn tables(from: &Cluster, keyspace: &str) -> Result<Vec<String>, Error> {
-    let query = "SELECT table_name FROM system_schema.tables WHERE keyspace_name = ?";
-    let names: Vec<(String,)> = from.query(query, (keyspace,)).await?;
+    let query = "SELECT table_name, comment FROM system_schema.tables WHERE keyspace_name = ?";
+    let names: Vec<(String, Option<String>)> = from.query(query, (keyspace,)).await?;
     Ok(names
         .into_iter()
-        .map(|(name,)| name)
+        .filter(|(name, comment)| (&**name, comment.as_deref().unwrap_or_default()) != POSITIONS)
+        .map(|(name, _)| name)
         .filter(|name| !is_internal(name))
         .collect())
 }

@@ -236,6 +236,10 @@ impl Sum {
         let outcome = &mut self.draft.outcome;
         outcome.done = draft.outcome.done.or(outcome.done.take());
         outcome.moves.extend(draft.outcome.pending);
+        for table in draft.outcome.fenced {
+            outcome.fenced.retain(|earlier| earlier.id != table.id);
+            outcome.fenced.push(table);
+        }
         for warning in draft.outcome.warnings {
             match self.warnings.iter_mut().find(|(text, _)| *text == warning) {
                 Some((_, numbers)) => numbers.push(after.count),
@@ -277,6 +281,7 @@ impl Sum {
         outcome.builds = Vec::from_iter(views.filter(|id| !existed(*id)));
         outcome.warnings = Vec::from_iter(self.warnings.iter().map(numbered));
         // Nobody has written to a new table.
+        (outcome.fenced).retain(|table| existed(table.id) && after.has_table(table.id));
         let is_captured = |id: &TableId| {
             let table = state.schema.table_by_id(*id);
             existed(*id) && table.is_some_and(|table| table.active_cdc_log().is_some())

@@ -1,4 +1,4 @@
-//! A change after which all writes to a table are captured for its CDC log.
+//! A change after which all writes to a table are captured for its CDC log, or go by its standby state.
 
 use std::collections::BTreeSet;
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cql_schema::{
-    DataCenter, Delta, Diff, Proposer, RateLimit, Schema, SchemaError, Table, TombstoneGcMode,
-    apply, check_batch_step,
+    DataCenter, Delta, Diff, Proposer, RateLimit, Schema, SchemaError, Standby, Table,
+    TombstoneGcMode, apply, check_batch_step,
 };
 use cql_types::{CqlType, Space, TableId, Uuid, WriteTime, timeuuid_from};
 use node_auth::{
@@ -36,6 +36,7 @@ use super::renames::{
 };
 use super::restores::Marking;
 use super::role_ids::with_role_ids;
+use super::standby::{check_standbys, check_truncation, fenced_table};
 use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
 use super::truncate::with_views;
 use super::view_rebuilds::{Rebuilds, keep_index};
@@ -44,6 +45,7 @@ use crate::error::Group0Error;
 use crate::features::require;
 use crate::request::{
     Author, ChangeKind, ChangeOutcome, ChangeRequest, ConversionStep, MigrationStep,
+    TruncateStatement,
 };
 use crate::rows::cdc::{capture_fence_rows, new_log_rows};
 use crate::rows::healing::healing_rows;
@@ -103,9 +105,13 @@ impl Proposer for Ids<'_> {
         self.requested_at
     }
 
+    fn begins_restore(&self) -> bool {
+        self.marking.sets_marker()
+    }
+
     fn ends_restore(&self, before: &Table, after: &Table) -> bool {
-        self.state.restore_of(before).is_some()
-            && self.marking.restore_after(Some(before), after).is_none()
+        let ends_copy = before.is_being_copied() && !after.is_being_copied();
+        self.state.is_being_filled(before) && ends_copy || self.marking.ends_restore(before, after)
     }
 
     fn was_renamed(&self, keyspace: &str, name: &str) -> bool {
@@ -178,9 +184,8 @@ pub(super) fn propose(
             return propose_batch(batch, context(author), state, state_id, spaces, rng);
         }
         ChangeKind::Truncate(table, _) if state.tablets.get(*table).is_none() => Draft::default(),
-        ChangeKind::Truncate(table, name) => {
-            check_name(*table, name.as_deref(), state)?;
-            return truncation(*table, state, state_id, spaces);
+        ChangeKind::Truncate(table, statement) => {
+            return truncation((*table, statement.as_ref()), state, state_id, spaces);
         }
         ChangeKind::ViewBuild(view, built) => view_build_draft(*view, built, state, state_id),
         ChangeKind::KeepIndex(index) => only(keep_index(*index, state, at)?),
@@ -343,6 +348,7 @@ fn statement_proposal(
     }
     let replication = defer_replication(change, &mut delta, state, state_id)?;
     let captured = captured_table(change, &state.schema, &delta.schema);
+    let fenced = fenced_table(change, &delta, state);
     let (restores, at) = (restore_rows(change, &delta, ids), write_time(state_id));
     let rebuilds = Rebuilds::of((change, author), &delta, (state, ids.marking), at)?;
     let mut proposal = schema_change(delta, user.as_ref(), state, state_id, spaces, limits)?;
@@ -350,7 +356,7 @@ fn statement_proposal(
         draft.rows.add(build_failure_rows(change, state, at));
         if !draft.outcome.is_partial {
             draft.rows.add(restores.and(rebuilds.rows));
-            // The statement that ends a restore creates no table, so it has taken none of the spaces.
+            // The statement that ends a restore or a copy creates no table, so it has taken none of the spaces.
             if !replace_spaces(draft, rebuilds.emptied, state, state_id, spaces) {
                 return Ok((Proposal::NeedsSpace, None));
             }
@@ -361,7 +367,12 @@ fn statement_proposal(
             ..Draft::default()
         });
     }
-    let proposal = truncate_given_id(replication.add_to(proposal), change, state, state_id)?;
+    let mut proposal = truncate_given_id(replication.add_to(proposal), change, state, state_id)?;
+    if let Proposal::Change(Draft { outcome, .. }) | Proposal::Nothing(outcome) = &mut proposal
+        && !outcome.is_partial
+    {
+        outcome.fenced.extend(fenced);
+    }
     Ok((proposal, captured))
 }
 
@@ -376,7 +387,7 @@ fn restore_rows(change: &cql_schema::Change, delta: &Delta, ids: &Ids<'_>) -> Ch
         let [before, after] = [diff.before(), diff.after()].map(|table| table.map(Arc::as_ref));
         rows.add(marking.rows(before, after, at));
         if let Some((before, after)) = before.zip(after)
-            && ids.ends_restore(before, after)
+            && marking.ends_restore(before, after)
         {
             rows.add(restored_table_rows(state, after, at));
         }
@@ -384,7 +395,7 @@ fn restore_rows(change: &cql_schema::Change, delta: &Delta, ids: &Ids<'_>) -> Ch
     rows
 }
 
-/// Lets a command fence off the writes to some tables that were planned without it.
+/// Lets a command fence off the writes that were planned without it, to these tables and to those whose standby state it sets.
 pub(super) fn fence_capture(
     proposal: Proposal,
     tables: Vec<TableId>,
@@ -392,7 +403,11 @@ pub(super) fn fence_capture(
     state_id: Uuid,
 ) -> Result<Proposal, Group0Error> {
     let mut draft = match proposal {
-        _ if tables.is_empty() => return Ok(proposal),
+        Proposal::Change(Draft { ref outcome, .. }) | Proposal::Nothing(ref outcome)
+            if tables.is_empty() && outcome.fenced.is_empty() =>
+        {
+            return Ok(proposal);
+        }
         Proposal::Change(draft) if !draft.outcome.is_partial => draft,
         Proposal::Nothing(outcome) => Draft {
             outcome,
@@ -401,7 +416,13 @@ pub(super) fn fence_capture(
         Proposal::Change(_) | Proposal::NeedsSpace => return Ok(proposal),
     };
     draft.rows.add(capture_fence_rows(state, state_id)?);
-    draft.outcome.captured = tables;
+    // Nodes that miss the change must be too few to acknowledge a write. A promotion does not wait for them.
+    let fenced = draft.outcome.fenced.iter();
+    let read_only = fenced.filter(|table| {
+        !table.is_strongly_consistent && table.standby().is_some_and(Standby::refuses_others)
+    });
+    let read_only = read_only.map(|table| table.id);
+    draft.outcome.captured = tables.into_iter().chain(read_only).collect();
     Ok(Proposal::Change(draft))
 }
 
@@ -494,11 +515,15 @@ fn view_build_draft(
 
 /// Replaces the spaces of a table and its views with the first of `spaces`.
 fn truncation(
-    base: TableId,
+    (base, statement): (TableId, Option<&TruncateStatement>),
     state: &ClusterState,
     state_id: Uuid,
     spaces: &[Space],
 ) -> Result<Proposal, Group0Error> {
+    if let Some(statement) = statement {
+        check_name(base, &statement.name, state)?;
+        check_truncation(base, statement.follower, state)?;
+    }
     if state
         .schema
         .table_by_id(base)
@@ -581,6 +606,7 @@ fn checked_delta(
     delta.warnings = warnings;
     check_features(&delta, state)?;
     check_renames(&delta, state)?;
+    check_standbys(change, author.follower, &delta, state)?;
     Ok(delta)
 }
 

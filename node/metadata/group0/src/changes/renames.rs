@@ -79,10 +79,10 @@ pub(super) fn rename_rows(
 /// Rejects a statement that was planned before its table was renamed, because its name may mean another table by now.
 pub(super) fn check_name(
     table: TableId,
-    name: Option<&str>,
+    name: &str,
     state: &ClusterState,
 ) -> Result<(), SchemaError> {
-    let name = name.filter(|_| !injected_bug!(state.local.bugs, TruncateRenamedTable));
+    let name = (!injected_bug!(state.local.bugs, TruncateRenamedTable)).then_some(name);
     match state.schema.table_by_id(table).zip(name) {
         Some((now, name)) if *now.name != *name => Err(SchemaError::invalid(format!(
             "Table '{}.{name}' has just been renamed to {}, so nothing was done",

@@ -93,6 +93,15 @@ impl<'s> Marking<'s> {
         set.or_else(|| self.state.restore_of(kept?))
     }
 
+    /// Whether the statement begins a restore, or records its progress.
+    pub(super) const fn sets_marker(self) -> bool {
+        self.marker.is_some()
+    }
+
+    pub(super) fn ends_restore(self, before: &Table, after: &Table) -> bool {
+        self.state.restore_of(before).is_some() && self.restore_after(Some(before), after).is_none()
+    }
+
     /// The record of a table that the statement creates, alters or drops.
     pub(super) fn rows(
         self,

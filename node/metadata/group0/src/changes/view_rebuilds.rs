@@ -4,6 +4,8 @@
 //! while it lasts. The change that ends it, in whatever way, empties them, because an import may have replaced any row that
 //! they show. Their one build follows.
 //!
+//! The copy of a standby is treated alike, because the writes of its follower derive no view updates either.
+//!
 //! The command of release 0.5 repairs views itself, and waits for their builds before it ends its restore. So it may begin no
 //! restore of a table that has any, and its changes leave those alone that it creates after its imports. If its restore is
 //! abandoned, they are rebuilt as after any other.
@@ -46,18 +48,22 @@ impl Rebuilds {
             match diff {
                 Diff::Created(table) => {
                     let base = table.view.as_ref().map(|view| view.base);
-                    if base.and_then(|base| state.restore_by_id(base)).is_some() {
+                    let base = base.and_then(|base| state.schema.table_by_id(base));
+                    if base.is_some_and(|base| state.is_being_filled(base)) {
                         rebuilds.rows.add(ViewRebuild::rows(table.id, at));
                     }
                 }
                 Diff::Updated { before, after } => {
-                    let was_open = state.restore_of(before).is_some();
-                    if was_open == marking.restore_after(Some(&**before), after).is_some() {
+                    let was_open = state.is_being_filled(before);
+                    let is_open = marking.restore_after(Some(&**before), after).is_some()
+                        || after.is_being_copied() && state.is_being_filled(after);
+                    if was_open == is_open {
                         continue;
                     }
                     // The build of such a table reads only leaders, and the last imports may have reached only other replicas.
-                    let needs_repair =
-                        was_open && !author.is_restore && after.is_strongly_consistent;
+                    let needs_repair = state.restore_of(before).is_some()
+                        && !author.is_restore
+                        && after.is_strongly_consistent;
                     for view in after.views() {
                         rebuilds.rows.add(ViewRebuild::rows(*view, at));
                         if needs_repair {
@@ -73,10 +79,10 @@ impl Rebuilds {
     }
 }
 
-/// Whether a statement truncates views if it ends a restore.
+/// Whether a statement truncates views if it ends a restore or a copy.
 pub(super) fn may_empty_views(statement: &Statement, state: &ClusterState) -> bool {
     subject(statement, state)
-        .is_some_and(|table| !table.views().is_empty() && state.restore_of(table).is_some())
+        .is_some_and(|table| !table.views().is_empty() && state.is_being_filled(table))
 }
 
 fn subject<'s>(statement: &Statement, state: &'s ClusterState) -> Option<&'s Table> {

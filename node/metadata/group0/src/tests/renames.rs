@@ -148,7 +148,11 @@ fn a_truncation_that_was_planned_before_a_rename_is_refused() {
     let id = state(&world, 1).schema.table("k", "a").unwrap().id;
     assert_eq!(change(&mut world, 1, rename_table("a", "c")), Fate::Done);
     for (name, is_done) in [("a", false), ("c", true)] {
-        let truncate = ChangeKind::Truncate(id, Some(name.into()));
+        let statement = crate::TruncateStatement {
+            name: name.into(),
+            follower: None,
+        };
+        let truncate = ChangeKind::Truncate(id, Some(statement));
         let asked = world.ask(1, truncate, 60).unwrap();
         world.run(SETTLE);
         assert_eq!(world.fates[asked] == Fate::Done, is_done, "{name}");

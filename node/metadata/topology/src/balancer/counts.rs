@@ -132,9 +132,8 @@ impl Counts {
     pub(crate) fn minimum(self, table: &Table, target_bytes: u64) -> u32 {
         let options = table.options.tablets;
         let names_count = options.min_count.is_some() || options.min_per_shard.is_some();
-        let base = self
-            .initial
-            .unwrap_or(if names_count { 1 } else { self.default });
+        let initial = self.initial.filter(|_| !table.is_standby_positions());
+        let base = initial.unwrap_or(if names_count { 1 } else { self.default });
         let base = base.checked_next_power_of_two().unwrap_or(1 << 31);
         base.max(self.granted(table, target_bytes))
     }

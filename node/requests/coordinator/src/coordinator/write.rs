@@ -3,9 +3,11 @@
 mod captured;
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use cql_mutation::{ConditionalUpdate, Mutation, is_one_partition};
-use cql_types::{Consistency, ShardId, WriteTime};
+use cql_types::{Consistency, ShardId, TableId, WriteTime};
+use futures_util::{StreamExt as _, stream};
 use node_env::Deadline;
 use node_replica::cdc::refresh_captures;
 use node_replica::truncation::{check_same_tables, tables_of};
@@ -19,7 +21,7 @@ use crate::options::RequestOptions;
 use crate::plan::{WriteKind, WritePath, plan_list_write, plan_write};
 use crate::strong_batch::{self, StrongBatch};
 use crate::strong_write::{StrongWrite, by_partition};
-use crate::write::{PendingWrite, WriteOutcome, WriteTargets};
+use crate::write::{CONCURRENCY, PendingWrite, WriteOutcome, WriteTargets};
 
 /// A write that has left its inline path, or never had one.
 struct ClientWrite {
@@ -169,6 +171,32 @@ impl Coordinator {
                 }
             }
         }
+    }
+
+    /// Waits until no Raft group of a table can take a write under an older standby state than that of this node, and all such
+    /// writes have ended. The barrier of group 0 does that for an eventually consistent table.
+    ///
+    /// # Errors
+    /// A tablet has no majority with that state in time.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn fence_writes(&self, table: TableId, timeout: Duration) -> Result<(), WriteError> {
+        let (state, deadline) = (self.state(), Deadline::after(timeout));
+        let table = state.schema.table_by_id(table);
+        let table = table.filter(|table| table.is_strongly_consistent);
+        let Some((table, map)) = table.and_then(|one| Some((one, state.tablets.get(one.id)?)))
+        else {
+            return Ok(());
+        };
+        let context = RequestContext::new(&state, Consistency::Quorum, deadline);
+        let fences = (map.ranges())
+            .map(|(first, tablet)| self.strong.fence(table, first..=tablet.last_token, context));
+        let mut fences = stream::iter(fences).buffer_unordered(CONCURRENCY);
+        while let Some(fenced) = fences.next().await {
+            fenced?;
+        }
+        Ok(())
     }
 
     /// A write that falls back brings its `first_context`; any other gets one when it needs one.

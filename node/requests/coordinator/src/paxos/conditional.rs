@@ -190,6 +190,9 @@ impl Paxos {
     ) -> Result<Option<ConditionalResult>, CasError> {
         let acceptors =
             Acceptors::new(self, partition, options.serial, deadline).map_err(CasError::Refused)?;
+        if acceptors.is_fenced() {
+            return Err(CasError::Refused(WriteError::standby_changed()));
+        }
         let Some(host) = acceptors.quorum.voters().next() else {
             unreachable!("a majority is alive, but has no members")
         };

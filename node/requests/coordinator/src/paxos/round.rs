@@ -121,6 +121,13 @@ impl Acceptors {
         })
     }
 
+    /// Whether the standby state of the table has changed since the write was admitted.
+    pub(super) fn is_fenced(&self) -> bool {
+        let table = &self.partition.table;
+        let route = self.state.route(table.id);
+        route.is_some_and(|route| route.has_fenced(table))
+    }
+
     /// Spares the other acceptors two synced writes, as long as the nearest majority responds in time.
     pub(super) fn prefer_majority(&self, paxos: &Paxos) {
         let chosen = paxos

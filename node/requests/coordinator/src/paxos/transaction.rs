@@ -112,6 +112,9 @@ impl<'t> Transaction<'t> {
             );
             let acceptors = acceptors.map_err(|error| self.fail(error))?;
             self.required = acceptors.quorum.required();
+            if matches!(goal, Goal::Write(_)) && acceptors.is_fenced() {
+                return Err(self.fail(WriteError::standby_changed()));
+            }
             if matches!(goal, Goal::Write(_)) && self.truncation.is_none() {
                 // Only the first attempt: after it, all acceptors are better told.
                 acceptors.prefer_majority(self.paxos);

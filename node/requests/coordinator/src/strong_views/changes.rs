@@ -49,6 +49,8 @@ impl From<Violation> for WriteError {
 pub(super) fn check_rebuilt(state: &ClusterState, index: &StrongView) -> Result<(), WriteError> {
     let cause = match state.view_rebuild(index.view().id) {
         None => return Ok(()),
+        // The source has checked the values, and the follower must not fall behind for a build.
+        Some(_) if index.base().is_followed() => return Ok(()),
         Some(ViewRebuild::AwaitsRestore | ViewRebuild::Running) => {
             WriteCause::UniqueIndexNotRebuilt(index.name().into())
         }

@@ -148,7 +148,10 @@ impl StrongViewWriter {
         (table, token): (&Table, Token),
         operation: &Operation,
     ) -> Result<Evaluated<'static, Outcome>, Interrupted> {
-        let (table, route) = self.current(table)?;
+        let (admitted, (table, route)) = (table, self.current(table)?);
+        if route.has_fenced(admitted) {
+            return Err(Interrupted::Failed(WriteError::standby_changed()));
+        }
         let (key, update, conditional) = match operation {
             Operation::Write(write) => (&write.key, write.update.clone(), None),
             // Its tablet has committed the logged time, so the commit time is above it.
@@ -237,6 +240,7 @@ impl StrongViewWriter {
                     WriteCause::NoTable(_)
                         | WriteCause::CdcTooLarge(..)
                         | WriteCause::UniqueIndexNotRebuilt(_)
+                        | WriteCause::StandbyChanged
                         | WriteCause::UniqueIndexViolated(_)
                 ) && self.has_views(std::slice::from_ref(part)) =>
             {

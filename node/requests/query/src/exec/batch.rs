@@ -9,7 +9,10 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{Mutation, MutationsByPartition};
-use cql_plan::{BatchContents, BindContext, ComputedValues, ConditionalBinder, WritePlan, Writes};
+use cql_plan::{
+    BatchContents, BindContext, BoundConditional, ComputedValues, ConditionalBinder, WritePlan,
+    Writes,
+};
 use cql_protocol::{
     Batch, BatchKind, BatchStatement, Consistency, ErrorBody, OwnedBatchStatements,
     StatementSource, WriteType,
@@ -25,6 +28,7 @@ use crate::exec::compilation::compile;
 use crate::exec::conditional::{self, Conditionals};
 use crate::exec::expiry::{self, IGNORED_NOW};
 use crate::exec::offload::OffloadQueue;
+use crate::exec::other_writers::{OtherWriters, Written, is_noted};
 use crate::exec::outcome::Outcome;
 use crate::exec::pacer::Pacer;
 use crate::exec::schema_sync::SchemaSync;
@@ -74,6 +78,8 @@ pub(super) struct BatchBinder {
     /// Whether a parameterized statement has failed to bind. The batch then starts again without
     /// the plan cache, so that the error points into the client's text.
     bypasses_plans: bool,
+    /// Whether the follower of a standby must hear of its writes first.
+    is_noted: bool,
     kind: BatchKind,
     contents: BatchContents,
     serial_consistency: Option<Consistency>,
@@ -130,6 +136,7 @@ impl BatchBinder {
             recent: RecentStatements::new(is_follower),
             plans,
             bypasses_plans: false,
+            is_noted: false,
             kind: batch.kind,
             contents: BatchContents::default(),
             serial_consistency: batch.serial_consistency,
@@ -147,7 +154,7 @@ impl BatchBinder {
     pub(super) fn run(
         mut self,
         cache: &StatementCache,
-        schema_sync: &Rc<SchemaSync>,
+        (schema_sync, others): (&Rc<SchemaSync>, &Rc<OtherWriters>),
         shared: &Rc<Conditionals>,
         caller: &Caller,
         batch: &Batch<'_>,
@@ -156,7 +163,7 @@ impl BatchBinder {
         if batch.len() > STATEMENTS_PER_SLICE || !self.add_all(cache, caller, batch)? {
             let responder = self.writing.reply.responder;
             let binder = self.run_sliced(
-                Rc::clone(schema_sync),
+                (Rc::clone(schema_sync), Rc::clone(others)),
                 Rc::clone(shared),
                 caller.to_detached(),
                 batch.owned_statements(),
@@ -164,14 +171,15 @@ impl BatchBinder {
             return Ok(Outcome::later(responder, binder));
         }
         if let Some(binder) = self.conditional.take() {
-            return self.run_conditional(*binder, caller, shared, out);
+            let bound = binder.finish(self.context.now);
+            return self.run_conditional(bound, caller, shared, out);
         }
         caller.check_write_wait(&mut self.writing.reply.options, self.contents.has_counters)?;
         self.note_counters(shared);
         self.writing.run(self.writes.mutations, self.drafts, out)
     }
 
-    /// Binds a small batch. Returns `false`, with nothing bound, if it calls functions or needs code compiled.
+    /// Binds a small batch. Returns `false`, with nothing bound, if it calls functions, needs code compiled, or is noted.
     #[inline]
     fn add_all(
         &mut self,
@@ -191,7 +199,11 @@ impl BatchBinder {
                     }
                 }
             }
-            return Ok(true);
+            if self.is_noted {
+                (self.writes, self.drafts, self.conditional) = Default::default();
+                self.admitted = batch.len();
+            }
+            return Ok(!self.is_noted);
         }
     }
 
@@ -219,15 +231,12 @@ impl BatchBinder {
 
     fn run_conditional(
         mut self,
-        binder: ConditionalBinder,
+        bound: BoundConditional,
         caller: &Caller,
         shared: &Rc<Conditionals>,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
-        let (bound, options) = (
-            binder.finish(self.context.now),
-            &mut self.writing.reply.options,
-        );
+        let options = &mut self.writing.reply.options;
         options.timeout = bound.timeout.or(options.timeout);
         caller.check_wait(options, |node| node.cas_timeout())?;
         self.writing.reply.rights.clone_from(&caller.rights);
@@ -275,6 +284,7 @@ impl BatchBinder {
         if index >= self.admitted {
             caller.admit(statement, sent, self.writing.reply.options.level, state)?;
         }
+        self.is_noted |= is_noted(&statement.kind, caller);
         if statement.unready_code().is_some() && index >= self.compiled {
             self.admitted = self.admitted.max(index + 1);
             return Ok(Added::Uncompiled(Arc::clone(statement)));
@@ -341,7 +351,7 @@ impl BatchBinder {
     /// Binds and writes many statements.
     async fn run_sliced(
         mut self,
-        schema_sync: Rc<SchemaSync>,
+        (schema_sync, others): (Rc<SchemaSync>, Rc<OtherWriters>),
         shared: Rc<Conditionals>,
         mut caller: Caller,
         statements: OwnedBatchStatements,
@@ -367,9 +377,19 @@ impl BatchBinder {
             }
         };
         drop(statements);
-        if let Some(binder) = self.conditional.take() {
+        let conditional = (self.conditional.take()).map(|binder| binder.finish(self.context.now));
+        let mutations: Vec<Mutation> = gathered.finish().collect();
+        if self.is_noted {
+            let mut written = Written::default();
+            written.add_writes(&mutations, self.drafts.iter().map(|one| &one.draft));
+            conditional
+                .iter()
+                .for_each(|one| written.add_conditional(one));
+            Box::pin(others.note(&self.writing.state, caller.login(), written)).await?;
+        }
+        if let Some(bound) = conditional {
             let mut bytes = BytesMut::new();
-            return match self.run_conditional(*binder, &caller, &shared, &mut bytes)? {
+            return match self.run_conditional(bound, &caller, &shared, &mut bytes)? {
                 Outcome::Ready(sync) => Ok(Response::new(bytes, sync)),
                 Outcome::Later(response) => Ok(response.await),
                 Outcome::Sent(..) | Outcome::InFlight(_) => {
@@ -379,7 +399,6 @@ impl BatchBinder {
         }
         caller.check_write_wait(&mut self.writing.reply.options, self.contents.has_counters)?;
         self.note_counters(&shared);
-        let mutations: Vec<Mutation> = gathered.finish().collect();
         yield_now().await;
         self.writing.run_large(mutations, self.drafts).await
     }

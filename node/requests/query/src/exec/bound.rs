@@ -9,6 +9,7 @@ use cql_protocol::{Consistency, ErrorBody};
 use super::describe::Page;
 use super::execution::Execution;
 use super::feed::FeedPoll;
+use super::other_writers::Written;
 use super::read_reply::RowsReply;
 use super::transaction::TransactionRequest;
 use super::write_reply::WriteReply;
@@ -27,6 +28,25 @@ pub(super) enum Bound {
     Transaction(WriteReply, Box<TransactionRequest>),
     Utility(Arc<Utility>, Requester, Page),
     Explain(Arc<Explain>, Option<Box<Bound>>),
+}
+
+impl Bound {
+    /// Adds the partitions that it may write.
+    pub(super) fn add_written(&self, written: &mut Written) {
+        match self {
+            Self::Write(_, _, writes) => {
+                written.add_writes(&writes.mutations, &writes.read_before_writes);
+            }
+            Self::Conditional(_, bound, _) => written.add_conditional(bound),
+            Self::Transaction(_, request) => {
+                for (table, key) in &request.keys.writes {
+                    written.add(table.id, table.token(key));
+                }
+            }
+            Self::Explain(_, Some(bound)) => bound.add_written(written),
+            Self::Read(_) | Self::Feed(_) | Self::Utility(..) | Self::Explain(_, None) => {}
+        }
+    }
 }
 
 impl Execution<'_> {

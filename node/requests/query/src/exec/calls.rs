@@ -1,4 +1,5 @@
 //! A statement that is bound in a later time slice: once its code is compiled, and the user-defined functions in its terms have returned.
+//! A write that the follower of a standby must hear of first takes this path too.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use node_coordinator::Coordinator;
 use super::bound::Bound;
 use super::execution::Execution;
 use super::offload::{OffloadQueue, VALUES_PER_SLICE};
+use super::other_writers::is_noted;
 use super::pacer::Pacer;
 use crate::authorization::Caller;
 use crate::failure;
@@ -84,7 +86,7 @@ enum DeferredValues {
 pub(super) struct DeferredExecution {
     values: DeferredValues,
     pub(super) responder: Responder,
-    caller: Caller,
+    pub(super) caller: Caller,
     pub(super) statement: Arc<Statement>,
     parameters: QueryParameters<'static>,
     paging_state: Option<Vec<u8>>,
@@ -96,8 +98,9 @@ impl DeferredExecution {
     /// `None` if the statement can be bound immediately.
     #[inline]
     pub(super) fn of(statement: &Arc<Statement>, execution: &Execution<'_>) -> Option<Box<Self>> {
-        let code = statement.code.as_ref()?;
-        (statement.term_functions().is_some() || !code.is_ready())
+        let awaits_code = (statement.code.as_ref())
+            .is_some_and(|code| statement.term_functions().is_some() || !code.is_ready());
+        (awaits_code || is_noted(&statement.kind, execution.caller))
             .then(|| Self::new(statement, execution))
     }
 

@@ -2,6 +2,7 @@
 
 pub(super) mod conversion;
 pub(super) mod new_build;
+pub(super) mod standby;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -11,11 +12,11 @@ use std::time::Duration;
 use bytes::BytesMut;
 use cql_protocol::ErrorBody;
 use cql_schema::{Change, CreateIndex, Schema, Table, check_not_staging};
-use cql_types::HostId;
+use cql_types::{HostId, Uuid};
 use node_auth::Login;
 use node_coordinator::{Coordinator, TablePause};
 use node_group0::recovery::Markers;
-use node_group0::{Author, ChangeOutcome, Group0Error, Group0Handle};
+use node_group0::{Author, ChangeOutcome, Group0Error, Group0Handle, TruncateStatement};
 
 use crate::authorization::Requester;
 use crate::clients::Clients;
@@ -97,6 +98,7 @@ impl DdlExecutor {
         statement: Group0Statement,
         Requester {
             login,
+            follower,
             offload_lock,
             ..
         }: Requester,
@@ -121,7 +123,7 @@ impl DdlExecutor {
             Group0Statement::Schema(mut change) => {
                 set_default_class(&mut change, self.clients.policy.load().defaults_to_sai);
                 let dropped = dropped_tables(&change, &coordinator.local_shards().state().schema);
-                let author = self.author(login.clone());
+                let author = self.author(login.clone(), follower);
                 let proposal = self
                     .group0
                     .change_schema(change.clone(), author, description);
@@ -133,10 +135,20 @@ impl DdlExecutor {
                 outcome
             }
             Group0Statement::Truncate(table, timeout) => {
-                let name = Some(Arc::clone(&table.name));
-                log.follow(self.group0.truncate(table.id, name, timeout, description))
-                    .await
-                    .map_err(|error| failure::truncate(&error, text))?
+                if follower.is_none() && table.is_followed() {
+                    let cause = standby::cause(coordinator, login.as_ref(), "has run TRUNCATE");
+                    let stopping = standby::stop(coordinator, &self.group0, &table, &cause);
+                    let stopped = Box::pin(stopping).await;
+                    stopped.map_err(|error| failure::truncate(&error, text))?;
+                }
+                let name = Arc::clone(&table.name);
+                let statement = Some(TruncateStatement { name, follower });
+                log.follow(
+                    self.group0
+                        .truncate(table.id, statement, timeout, description),
+                )
+                .await
+                .map_err(|error| failure::truncate(&error, text))?
             }
             Group0Statement::Access(mut change) => {
                 if change.needs_hash() {
@@ -158,6 +170,7 @@ impl DdlExecutor {
         }
         outcome.warnings.extend(self.audit_warnings(&before));
         self.await_agreement(is_about_access, &mut outcome).await;
+        Box::pin(standby::complete_fences(coordinator, &mut outcome)).await?;
         if let Some(build) = build {
             outcome.warnings.extend(if outcome.done.is_some() {
                 Box::pin(build.wait(coordinator, &self.group0, text)).await?
@@ -214,10 +227,11 @@ impl DdlExecutor {
         }
     }
 
-    pub(super) fn author(&self, login: Option<Login>) -> Author {
+    pub(super) fn author(&self, login: Option<Login>, follower: Option<Uuid>) -> Author {
         let store = self.coordinator.local_shards().replica().store();
         Author {
             login,
+            follower,
             guardrails: Arc::clone(&self.clients.policy.load().guardrails),
             counters: Arc::clone(&self.clients.guardrail_counters),
             downtimes: self.downtimes(),

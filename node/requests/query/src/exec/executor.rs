@@ -25,6 +25,7 @@ use super::feed::FeedPoll;
 use super::follower_batch::FollowerBatch;
 use super::forwarded::ForwardedTransactions;
 use super::offload::OffloadQueue;
+use super::other_writers::{OtherWriters, Written, is_noted};
 use super::outcome::Outcome;
 use super::read::ReplyHandles;
 use super::read_reply::RowsReply;
@@ -63,6 +64,7 @@ pub struct Executor {
     pub(super) offload: Rc<OffloadQueue>,
     conditionals: Rc<Conditionals>,
     plans: Rc<PlanCache>,
+    other_writers: Rc<OtherWriters>,
     /// One PRUNE at a time: each holds about 10 MB.
     pub(super) prunes: Arc<Semaphore>,
 }
@@ -89,7 +91,10 @@ impl Executor {
         let plans = PlanCache::new(Arc::clone(&counters), coordinator.fast_paths());
         let plans = Rc::new(plans);
         ForwardedTransactions::serve(&coordinator, &plans, &clients.code, &offload);
+        let counts = clients.other_writes.clone();
+        let other_writers = OtherWriters::new(Rc::clone(&coordinator), group0.clone(), counts);
         Self {
+            other_writers: Rc::new(other_writers),
             completer: Completer {
                 recorder: Rc::clone(&recorder),
                 coordinator: Rc::clone(&coordinator),
@@ -181,7 +186,10 @@ impl Executor {
             Some(_) => Planned::for_follower(&state, keyspace, query.text),
         };
         let mut planned = planned.inspect_err(rejected)?;
-        if planned.statement.unready_code().is_some() && planned.literals.is_some() {
+        if planned.literals.is_some()
+            && (planned.statement.unready_code().is_some()
+                || is_noted(&planned.statement.kind, &session.caller))
+        {
             // A statement that is bound later needs the places of its own text for its errors.
             planned = Planned::exact(&state, keyspace, query.text).inspect_err(rejected)?;
         }
@@ -304,7 +312,7 @@ impl Executor {
         );
         binder.run(
             &self.clients.statements,
-            &self.schema_sync,
+            (&self.schema_sync, &self.other_writers),
             &self.conditionals,
             &session.caller,
             batch,
@@ -437,12 +445,21 @@ impl Executor {
             executor
                 .compile_code(&deferred.statement, state.shared())
                 .await?;
+            let caller = &deferred.caller;
+            let writer =
+                is_noted(&deferred.statement.kind, caller).then(|| caller.login().cloned());
             let binding = deferred.bind(
                 &executor.coordinator,
                 &executor.offload,
                 executor.limits.get(),
             );
             let (bound, _memory) = binding.await.inspect_err(count)?;
+            if let Some(login) = writer {
+                let mut written = Written::default();
+                bound.add_written(&mut written);
+                let noting = executor.other_writers.note(&state, login.as_ref(), written);
+                Box::pin(noting).await.inspect_err(count)?;
+            }
             let mut bytes = BytesMut::new();
             let outcome = executor
                 .run_bound(responder, state, bound, &mut bytes)

@@ -26,6 +26,7 @@ use node_group0::{
 
 use super::ddl::conversion::batch_warnings;
 use super::ddl::new_build::{NewBuild, wait_for_all};
+use super::ddl::standby::complete_fences;
 use super::ddl::{DdlExecutor, dropped_tables, set_default_class};
 use super::ddl_log::DdlLog;
 use super::schema_sync::SchemaSync;
@@ -128,7 +129,7 @@ impl SchemaBatchRequest {
             index,
             defaults_to_sai,
         }));
-        let author = ddl.author(self.requester.login.clone());
+        let author = ddl.author(self.requester.login.clone(), self.requester.follower);
         let findings = self.preview(&parts, &author).await?;
         if parts.is_empty() {
             return Ok(ChangeOutcome::default());
@@ -164,6 +165,7 @@ impl SchemaBatchRequest {
         outcome.warnings.extend(warnings);
         outcome.warnings.extend(ddl.audit_warnings(&before));
         ddl.await_agreement(false, &mut outcome).await;
+        Box::pin(complete_fences(&ddl.coordinator, &mut outcome)).await?;
         let built = wait_for_all(&ddl.coordinator, &outcome.builds).await;
         outcome.warnings.extend(built);
         let existing = findings.existing.iter();

@@ -51,7 +51,7 @@ const CONCEALED_BYTES_MAX: usize = 1 << 20;
 /// A write that must read first, and the text of its statement, into which errors point.
 pub(super) struct StatementDraft {
     text: Arc<str>,
-    draft: ReadBeforeWrite,
+    pub(super) draft: ReadBeforeWrite,
 }
 
 impl StatementDraft {

@@ -47,6 +47,9 @@ pub enum ApplyError {
         "it deletes many rows of a table with views, and did not finish in time; the next attempt continues it"
     )]
     DeletionUnfinished,
+    /// The standby state of a table has changed since the write was admitted.
+    #[error("the standby state of the table has changed")]
+    StandbyChanged,
     /// Its fencing token is stale: a table was truncated, or the fence was raised, after the write had begun.
     #[error("the table was truncated or the topology changed during the write")]
     Stale,
@@ -75,6 +78,7 @@ impl ApplyError {
             | Self::ViewBacklogFull
             | Self::ViewUpdatesTooLarge
             | Self::ViewRead(_)
+            | Self::StandbyChanged
             | Self::Stale => false,
         }
     }

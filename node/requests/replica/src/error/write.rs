@@ -84,6 +84,9 @@ pub enum WriteCause {
         "the write has met the conversion of its table to a strongly consistent one, and nothing was written; retry"
     )]
     Converted,
+    /// It might not be admitted any more.
+    #[error("the standby state of the table has changed since the write was admitted; retry")]
+    StandbyChanged,
     /// The level is for lightweight transactions.
     #[error("You must use conditional updates for serializable writes")]
     SerialConsistency,
@@ -353,6 +356,7 @@ impl From<ApplyError> for WriteError {
     fn from(error: ApplyError) -> Self {
         let kind = match &error {
             ApplyError::Stale => return Self::Stale,
+            ApplyError::StandbyChanged => return Self::standby_changed(),
             ApplyError::ViewsPending => return Self::Unknown(WriteCause::ViewsPending),
             ApplyError::Log(_) | ApplyError::DeletionPending | ApplyError::DeletionUnfinished => {
                 Self::Unknown
@@ -390,6 +394,12 @@ impl WriteError {
     #[must_use]
     pub fn no_table(table: TableId) -> Self {
         Self::Rejected(WriteCause::NoTable(table))
+    }
+
+    /// The standby state of a table has changed since the write was admitted.
+    #[must_use]
+    pub const fn standby_changed() -> Self {
+        Self::Rejected(WriteCause::StandbyChanged)
     }
 
     /// Whether it may have been applied, or may be later.

@@ -307,6 +307,10 @@ impl Replica {
             .route(id)
             .filter(|route| !route.has_replaced(&update.table));
         let route = route.ok_or_else(|| WriteError::no_table(id))?;
+        if matches!(update.fencing_token, FencingToken::Planned(time) if route.is_fenced_since(time))
+        {
+            return Err(WriteError::standby_changed());
+        }
         let is_shared = matches!(update.fencing_token, FencingToken::Planned(_))
             && !route.is_local(update.token);
         if is_shared || route.is_frozen() || !view.permits(update.fencing_token, [id]) {

@@ -157,7 +157,7 @@ impl Replica {
             && !self.store.disk().is_full()
             && match origin.fencing_token {
                 FencingToken::Local => route.is_local(token),
-                FencingToken::Planned(time) => !route.is_newer_than(time) && route.is_local(token),
+                FencingToken::Planned(time) => route.takes_planned(time) && route.is_local(token),
                 FencingToken::Fenced(Fence {
                     version,
                     truncation,
@@ -242,9 +242,13 @@ impl Replica {
         // First: a write that has moved is sent again under a newer state.
         if let FencingToken::Planned(time) = fencing_token
             && time != view.time()
-            && let Some(table) = view.first_replaced(tables_of(mutations), time)
         {
-            return Err(ApplyError::NoTable(table));
+            if let Some(table) = view.first_replaced(tables_of(mutations), time) {
+                return Err(ApplyError::NoTable(table));
+            }
+            if view.is_any_fenced(tables_of(mutations), time) {
+                return Err(ApplyError::StandbyChanged);
+            }
         }
         let Some((tables, is_frozen)) = self.holds(view, mutations, fencing_token) else {
             return Err(ApplyError::Moved(std::mem::take(mutations)));

@@ -23,7 +23,7 @@ const SHORT_BUILD: Duration = Duration::from_secs(1);
 /// It waits longer on a strongly consistent table, whose view cannot be read before, and whose unique index may fail.
 const SHORT_STRONG_BUILD: Duration = Duration::from_secs(5);
 
-const AWAITS_RESTORE: &str = "The table is being restored, and its views and global and unique indexes are built when that ends; see `messina nodetool health`";
+const AWAITS_RESTORE: &str = "The table is being restored or copied to a standby, and its views and global and unique indexes are built when that ends; see `messina nodetool health`";
 
 const VIEW_GOES_ON: &str = "The view is still being built, and cannot be read until then; see `messina nodetool viewbuildstatus`";
 
