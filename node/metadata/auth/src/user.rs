@@ -417,7 +417,7 @@ pub(crate) fn visit_permissions(
     }
 }
 
-/// Whether everybody may read a table, because drivers, shells and CDC libraries cannot do without it.
+/// Whether everybody may read a table, because drivers, shells, copies and CDC libraries cannot do without it.
 #[must_use]
 pub fn is_public(table: &Table) -> bool {
     let keyspaces = [
@@ -425,8 +425,11 @@ pub fn is_public(table: &Table) -> bool {
         system_virtual_schema::tables::TABLE.declaration().keyspace,
     ];
     let tables = [
+        system::built_views::TABLE.id(),
+        system::index_info::TABLE.id(),
         system::local::TABLE.id(),
         system::messina_cluster::TABLE.id(),
+        system::messina_columns::TABLE.id(),
         system::messina_standby_tables::TABLE.id(),
         system::peers::TABLE.id(),
         system::peers_v2::TABLE.id(),
