@@ -67,7 +67,8 @@ pub(crate) fn map<'a>(entries: impl IntoIterator<Item = (&'a String, &'a String)
     format!("{{{}}}", entries.join(", "))
 }
 
-pub(crate) fn user_type(ty: &UserType, guard: &str) -> String {
+/// CREATE TYPE.
+pub fn user_type(ty: &UserType, guard: &str) -> String {
     let fields = Vec::from_iter(
         ty.fields
             .iter()
@@ -81,7 +82,7 @@ pub(crate) fn user_type(ty: &UserType, guard: &str) -> String {
 }
 
 /// CREATE FUNCTION or CREATE AGGREGATE; `replace` is empty or `OR REPLACE `.
-pub(crate) fn function(function: &Function, replace: &str, guard: &str) -> String {
+pub fn function(function: &Function, replace: &str, guard: &str) -> String {
     let lines = match &function.kind {
         FunctionKind::Scalar(scalar) => {
             let name = qualified(&function.keyspace, &function.name);
@@ -121,10 +122,7 @@ pub(crate) fn function(function: &Function, replace: &str, guard: &str) -> Strin
 }
 
 /// COMMENT ON or SECURITY LABEL ON; without a text, it removes one.
-pub(crate) fn annotation(
-    (target, kind): &(Annotated, AnnotationKind),
-    text: Option<&str>,
-) -> String {
+pub fn annotation((target, kind): &(Annotated, AnnotationKind), text: Option<&str>) -> String {
     let verb = match kind {
         AnnotationKind::Comment => "COMMENT",
         AnnotationKind::SecurityLabel => "SECURITY LABEL",
@@ -134,7 +132,7 @@ pub(crate) fn annotation(
 }
 
 /// `COLUMN keyspace.table.name` and the like.
-pub(crate) fn annotated(target: &Annotated) -> String {
+pub fn annotated(target: &Annotated) -> String {
     match target {
         Annotated::Keyspace(keyspace) => format!("KEYSPACE {}", cql(keyspace)),
         Annotated::Type(keyspace, ty) => format!("TYPE {}", qualified(keyspace, ty)),
@@ -211,7 +209,8 @@ pub(crate) fn column(column: &Column) -> String {
     )
 }
 
-pub(crate) fn index(table: &Table, index: &Index, guard: &str) -> String {
+/// CREATE INDEX.
+pub fn index(table: &Table, index: &Index, guard: &str) -> String {
     let mut target = index.target();
     if index.is_unique {
         let whole = |name| match table.column(name) {
@@ -247,7 +246,8 @@ pub(crate) fn index(table: &Table, index: &Index, guard: &str) -> String {
     }
 }
 
-pub(crate) fn view(view: &View, guard: &str) -> String {
+/// CREATE MATERIALIZED VIEW.
+pub fn view(view: &View, guard: &str) -> String {
     let selected = if view.has_all_columns {
         "*".to_owned()
     } else {
@@ -306,7 +306,8 @@ fn options(comment: &str, options: &Options) -> Vec<String> {
     comment.into_iter().chain(set).collect()
 }
 
-pub(crate) fn value(value: &OptionValue) -> String {
+/// The value of an option.
+pub fn value(value: &OptionValue) -> String {
     match value {
         OptionValue::Number(number) => number.clone(),
         OptionValue::Boolean(on) => on.to_string(),

@@ -53,6 +53,9 @@ mod cluster;
 #[cfg(feature = "cli")]
 mod console;
 
+#[doc(hidden)]
+pub use schema_compiler::diff;
+
 #[doc(inline)]
 pub use schema_compiler::{
     Diagnostic, Severity, Sources, ast, breaking, build, check, codegen, codes, compile,

@@ -34,7 +34,7 @@ pub use refusal::Refusal;
 pub use schema_compiler::diff::{Obstacle, Risk};
 pub use script::{Part, Plan};
 pub use server::{Live, Product, Server};
-pub use steps::{Step, Task};
+pub use steps::{Step, Task, percent_of_ring};
 
 /// Is it a keyspace of the database itself?
 pub fn is_system_keyspace(name: &str) -> bool {
@@ -145,6 +145,24 @@ pub fn plan(live: &Live, wanted: &Schema, server: &Server) -> Plan {
         return Plan::default();
     }
     plan
+}
+
+/// What DESCRIBE would print after these statements; none if one would be refused, or the copy is not exact.
+pub fn description_after(live: &Live, statements: &[String], server: &Server) -> Option<String> {
+    let mut trial = Trial::of(live, server);
+    let is_taken = trial.is_exact() && statements.iter().all(|text| trial.take(text).is_ok());
+    is_taken.then(|| trial.describe())
+}
+
+/// For each of these statements, run in their order, why the cluster would refuse it, if that is certain.
+pub fn refusals(live: &Live, statements: &[String], server: &Server) -> Vec<Option<String>> {
+    let mut trial = None;
+    let refusal = |text: &String| {
+        let trial = trial.get_or_insert_with(|| Trial::of(live, server));
+        let refused = trial.take(text).err()?;
+        trial.is_exact().then_some(refused.message)
+    };
+    statements.iter().map(refusal).collect()
 }
 
 /// What the next plan would change again, although all steps have been taken.

@@ -9,7 +9,7 @@ use super::connection::{Connection, Error};
 use crate::console::{Console, Outcome};
 use crate::definition::Schema;
 use crate::names::{cql_text, printable, short_class};
-use crate::plan::{Live, Product, Server, Task};
+use crate::plan::{Live, Product, Server, Task, percent_of_ring};
 use crate::source::Sources;
 
 /// How long builds are followed by default. The schema is complete without them.
@@ -282,18 +282,6 @@ async fn build(
         "{} %",
         percent_of_ring(ranges)
     ))))
-}
-
-/// How much of all tokens the inclusive ranges cover together.
-fn percent_of_ring(mut ranges: Vec<(i64, i64)>) -> i128 {
-    ranges.sort_unstable();
-    let (mut covered, mut next) = (0, i128::from(i64::MIN));
-    for (first, last) in ranges {
-        let end = next.max(i128::from(last) + 1);
-        covered += end - next.max(first.into()).min(end);
-        next = end;
-    }
-    (covered * 100) >> 64
 }
 
 async fn moves(

@@ -80,6 +80,18 @@ impl fmt::Display for Task {
     }
 }
 
+/// How much of all tokens the inclusive ranges of a build cover together.
+pub fn percent_of_ring(mut ranges: Vec<(i64, i64)>) -> i128 {
+    ranges.sort_unstable();
+    let (mut covered, mut next) = (0, i128::from(i64::MIN));
+    for (first, last) in ranges {
+        let end = next.max(i128::from(last) + 1);
+        covered += end - next.max(first.into()).min(end);
+        next = end;
+    }
+    (covered * 100) >> 64
+}
+
 /// One line of comment, whatever the names in it contain.
 pub(super) fn comment(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     writeln!(f, "-- {}", printable(text).replace('\n', "\\n"))

@@ -210,6 +210,14 @@ impl Trial {
         Ok(Taken { statement, delta })
     }
 
+    /// Takes a statement that begins no task, or stays as it is.
+    pub(super) fn take(&mut self, text: &str) -> Result<(), Refused> {
+        if let Some(delta) = self.delta(text)? {
+            self.schema = delta.schema;
+        }
+        Ok(())
+    }
+
     pub(super) fn would_change(&self, draft: &Draft) -> bool {
         let taken = self.clone().run(draft);
         taken.is_ok_and(|taken| taken.delta.is_some_and(|delta| !delta.is_empty()))

@@ -7,6 +7,8 @@ mod check;
 mod compare;
 mod constraints;
 mod corrections;
+#[allow(dead_code, unused_imports, reason = "the follower does not use it yet")]
+mod definitions;
 mod difference;
 mod follow;
 mod guesses;
@@ -389,12 +391,14 @@ async fn run_steps<'k>(
             refused += schema::copy(from, to, keyspace, replication).await?;
         }
     }
-    finish(&copy, &tables, refused).await
+    finish(&copy, matches, keyspaces, &tables, refused).await
 }
 
-/// Copies and compares the rows, and sums up. The target has refused so many parts of the schema.
+/// Copies and compares the rows, compares the definitions, and sums up. The target has refused so many parts of the schema.
 async fn finish(
     copy: &Copy<'_>,
+    matches: &ArgMatches,
+    keyspaces: &[String],
     tables: &[(&str, String)],
     mut refused: u64,
 ) -> Result<ExitCode, Error> {
@@ -410,7 +414,23 @@ async fn finish(
             counted(guessed, "row")
         ));
     }
-    let mut problems = Vec::new();
+    let (mut problems, mut equal) = (Vec::new(), "");
+    if copy.compares {
+        let excluded = matches.get_many::<String>("exclude").into_iter().flatten();
+        let excluded = Vec::from_iter(excluded.map(|name| name.replace('"', "")));
+        let compared = definitions::compare([copy.from, copy.to], keyspaces, &excluded, refused);
+        match Box::pin(compared).await {
+            Ok(verdict) if verdict.is_equal => equal = ", with no difference",
+            Ok(verdict) if verdict.differences == 0 => {
+                equal = ", with equal rows; for the schema, see above";
+            }
+            Ok(verdict) => problems.push(format!(
+                "{} in the schema; correct the target, and compare again",
+                counted(verdict.differences, "difference")
+            )),
+            Err(error) => problems.push(format!("cannot compare the schema {error}")),
+        }
+    }
     if different > 0 {
         problems.push(format!("{} with differences", counted(different, "table")));
     }
@@ -429,11 +449,6 @@ async fn finish(
     if !problems.is_empty() {
         return Err(problems.join("; ").into());
     }
-    let equal = if copy.compares {
-        ", with no difference"
-    } else {
-        ""
-    };
     match tables.len() {
         0 => say("Done."),
         count => say(&format!("Done: {}{equal}.", counted(count as u64, "table"))),

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cql_client::described::{statements, tokens};
 use cql_client::{describe_failure, quote_identifier, quote_literal};
+use cql_schema::{STANDBY_POSITIONS, STANDBY_POSITIONS_COMMENT, is_staging_name};
 use scylla::errors::{DbError, ExecutionError, RequestAttemptError};
 use scylla::value::CqlValue;
 
@@ -79,28 +80,27 @@ pub(super) async fn keyspaces(from: &Cluster, named: &[&String]) -> Result<Vec<S
     Ok(chosen)
 }
 
-/// The name and the comment of the table in which a standby keeps its positions.
-const POSITIONS: (&str, &str) = (
-    "messina_standby",
-    "Internal: the positions of the standby's follower",
-);
-
 /// The tables that hold a keyspace's data.
 pub(super) async fn tables(from: &Cluster, keyspace: &str) -> Result<Vec<String>, Error> {
     let query = "SELECT table_name, comment FROM system_schema.tables WHERE keyspace_name = ?";
     let names: Vec<(String, Option<String>)> = from.query(query, (keyspace,)).await?;
     Ok(names
         .into_iter()
-        .filter(|(name, comment)| (&**name, comment.as_deref().unwrap_or_default()) != POSITIONS)
+        .filter(|(name, comment)| !is_standby_positions(name, comment.as_deref()))
         .map(|(name, _)| name)
         .filter(|name| !is_internal(name))
         .collect())
 }
 
-/// CDC logs and ScyllaDB's Paxos state lie beside their tables.
-fn is_internal(table: &str) -> bool {
+/// CDC logs, ScyllaDB's Paxos state and the staging tables of restores lie beside their tables.
+pub(super) fn is_internal(table: &str) -> bool {
     let table = table.trim_matches('"');
-    table.ends_with("_scylla_cdc_log") || table.ends_with("$paxos")
+    table.ends_with("_scylla_cdc_log") || table.ends_with("$paxos") || is_staging_name(table)
+}
+
+/// A user's table may have that name too.
+pub(super) fn is_standby_positions(table: &str, comment: Option<&str>) -> bool {
+    table == STANDBY_POSITIONS && comment == Some(STANDBY_POSITIONS_COMMENT)
 }
 
 pub(super) async fn id(cluster: &Cluster, table: &Table) -> Result<String, Error> {
@@ -170,57 +170,67 @@ pub(super) async fn copy(
     let query = "SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = ?";
     let ours: Vec<(Replication,)> = from.query(query, (keyspace,)).await?;
     let theirs: Vec<(Replication,)> = to.query(query, (keyspace,)).await?;
-    let mut nodes = BTreeMap::new();
-    for node in to.session.get_cluster_state().get_nodes_info() {
-        *nodes
-            .entry(node.datacenter.clone().unwrap_or_default())
-            .or_insert(0) += 1;
-    }
-    let (ours,) = ours.into_iter().next().unwrap_or_default();
-    let replication = given.map_or_else(|| literal(&fitted(&ours, &nodes)), str::to_owned);
     let mut refused = 0;
-    let mut report = |what: String, why: String| {
-        say(&format!("{name}: REFUSED {what}: {why}"));
-        refused += 1;
-    };
     if let Some((theirs,)) = theirs.first() {
         say(&format!(
             "{name}: exists on the target, and keeps its replication {}",
             literal(theirs)
         ));
     } else {
-        let create =
-            format!("CREATE KEYSPACE IF NOT EXISTS {name} WITH replication = {replication}");
-        let statement = described
-            .first()
-            .and_then(|row| row.3.as_deref())
-            .unwrap_or_default();
-        let statement = statements(statement).into_iter().next().unwrap_or_default();
-        let options = statement
-            .split_once('}')
-            .map_or("", |(_, options)| options.trim());
-        let mut created = execute(to, &format!("{create} {options}")).await?;
-        // The target may lack that data center, which must not cost the keyspace its consistency.
-        if let (Err(why), Some((others, option))) = (&created, without_leaders(options))
-            && execute(to, &format!("{create} {others}")).await?.is_ok()
-        {
-            report(format!("the option {option}"), why.clone());
-            created = Ok(());
-        }
-        if let Err(why) = created {
-            execute(to, &create)
-                .await?
-                .map_err(|why| to.blame(&format!("cannot create {name}: {why}")))?;
-            report(format!("the options {options}"), why);
-        }
-        let source = Some(literal(&ours)).filter(|source| *source != replication);
-        let source = source.map(|source| format!("; the source has {source}"));
-        say(&format!(
-            "{name}: created with the replication {replication}{}",
-            source.unwrap_or_default()
-        ));
+        let (ours,) = ours.into_iter().next().unwrap_or_default();
+        let text = described.first().and_then(|row| row.3.as_deref());
+        refused = create_keyspace(to, keyspace, text.unwrap_or_default(), &ours, given).await??;
     }
     Ok(refused + create(to, keyspace, &described).await?)
+}
+
+/// Creates an empty keyspace from the source's description and replication, and returns how many parts the target
+/// refused. The inner error is a refusal of the whole.
+pub(super) async fn create_keyspace(
+    to: &Cluster,
+    keyspace: &str,
+    described: &str,
+    ours: &Replication,
+    given: Option<&str>,
+) -> Result<Result<u64, Error>, Error> {
+    let (name, mut nodes) = (quote_identifier(keyspace), BTreeMap::new());
+    for node in to.session.get_cluster_state().get_nodes_info() {
+        *nodes
+            .entry(node.datacenter.clone().unwrap_or_default())
+            .or_insert(0) += 1;
+    }
+    let replication = given.map_or_else(|| literal(&fitted(ours, &nodes)), str::to_owned);
+    let mut refused = 0;
+    let mut report = |what: String, why: String| {
+        say(&format!("{name}: REFUSED {what}: {why}"));
+        refused += 1;
+    };
+    let create = format!("CREATE KEYSPACE IF NOT EXISTS {name} WITH replication = {replication}");
+    let statement = statements(described).into_iter().next().unwrap_or_default();
+    let options = statement
+        .split_once('}')
+        .map_or("", |(_, options)| options.trim());
+    let mut created = execute(to, &format!("{create} {options}")).await?;
+    // The target may lack that data center, which must not cost the keyspace its consistency.
+    if let (Err(why), Some((others, option))) = (&created, without_leaders(options))
+        && execute(to, &format!("{create} {others}")).await?.is_ok()
+    {
+        report(format!("the option {option}"), why.clone());
+        created = Ok(());
+    }
+    if let Err(why) = created {
+        if let Err(why) = execute(to, &create).await? {
+            return Ok(Err(to.blame(&format!("cannot create {name}: {why}"))));
+        }
+        report(format!("the options {options}"), why);
+    }
+    let source = Some(literal(ours)).filter(|source| *source != replication);
+    let source = source.map(|source| format!("; the source has {source}"));
+    say(&format!(
+        "{name}: created with the replication {replication}{}",
+        source.unwrap_or_default()
+    ));
+    Ok(Ok(refused))
 }
 
 /// Creates the objects of a keyspace that the target lacks, and returns how many parts it refused.
@@ -431,12 +441,8 @@ fn without_cdc_log(statement: &str) -> Option<String> {
     Some(statement.replacen(option, "cdc = false", 1))
 }
 
-/// A `CREATE TABLE` with only what cannot be altered, and its other options.
-fn without_options(statement: &str) -> Option<(String, Vec<&str>)> {
-    let (columns, options) = statement
-        .trim_end()
-        .trim_end_matches(';')
-        .split_once("\n) WITH ")?;
+/// The options in the text after `WITH`.
+pub(super) fn split_options(options: &str) -> Vec<&str> {
     let (mut parts, mut start) = (Vec::new(), 0);
     for (at, _) in options.match_indices(NEXT_OPTION) {
         let is_in_string = options[..at].matches('\'').count() % 2 == 1;
@@ -446,7 +452,16 @@ fn without_options(statement: &str) -> Option<(String, Vec<&str>)> {
         }
     }
     parts.push(&options[start..]);
-    let (fixed, others): (Vec<&str>, _) = parts.into_iter().partition(|option| {
+    parts
+}
+
+/// A `CREATE TABLE` with only what cannot be altered, and its other options.
+pub(super) fn without_options(statement: &str) -> Option<(String, Vec<&str>)> {
+    let (columns, options) = statement
+        .trim_end()
+        .trim_end_matches(';')
+        .split_once("\n) WITH ")?;
+    let (fixed, others): (Vec<&str>, _) = split_options(options).into_iter().partition(|option| {
         let mode = option.strip_prefix("transactional_mode = ");
         option.starts_with("CLUSTERING ORDER") || mode.is_some_and(|mode| mode != "'off'")
     });
