@@ -24,10 +24,7 @@ def compacted(envelopes, *key):
 @pytest.fixture
 def table(cql):
     """The rows of the table by the column k."""
-    return lambda: {
-        (row["k"],): row
-        for row in (json.loads(text) for (text,) in cql("SELECT JSON * FROM $t")[0])
-    }
+    return lambda: {(row["k"],): row for row in (json.loads(text) for (text,) in cql("SELECT JSON * FROM $t")[0])}
 
 
 def write_out_of_order(cql):
@@ -49,10 +46,7 @@ def write_out_of_order(cql):
 def test_writes_out_of_order_are_corrected(changes, cql, table, keyspace, is_converted):
     cql(f"CREATE TABLE $t (k int PRIMARY KEY, a int, b set<int>) WITH {IMAGES}")
     write_out_of_order(cql)
-    cql(
-        "INSERT INTO $t (k, a) VALUES (5, 5) IF NOT EXISTS",
-        "UPDATE $t SET a = 6 WHERE k = 5 IF a = 5",
-    )
+    cql("INSERT INTO $t (k, a) VALUES (5, 5) IF NOT EXISTS", "UPDATE $t SET a = 6 WHERE k = 5 IF a = 5")
     if is_converted:
         cql("ALTER TABLE $t WITH transactional_mode = 'full'")
         state = f"SELECT state FROM system.table_conversions WHERE keyspace_name = '{keyspace}'"
@@ -64,18 +58,12 @@ def test_writes_out_of_order_are_corrected(changes, cql, table, keyspace, is_con
         assert ("not acknowledged at QUORUM" in run.text()) != is_converted
 
 
-def test_a_correction_outlives_a_kill_and_comes_without_further_writes(
-    changes, cql, table
-):
+def test_a_correction_outlives_a_kill_and_comes_without_further_writes(changes, cql, table):
     cql(f"CREATE TABLE $t (k int PRIMARY KEY, a int, b set<int>) WITH {IMAGES}")
     write_out_of_order(cql)
     arguments = "--from", "start", "--state", "state", *DEBEZIUM
     first = changes(*arguments)
-    first.until(
-        lambda: (
-            sum((one["after"] or one["before"])["k"] == 4 for one in first.lines()) >= 2
-        )
-    )
+    first.until(lambda: sum((one["after"] or one["before"])["k"] == 4 for one in first.lines()) >= 2)
     time.sleep(1)
     first.kill()
     second = changes(*arguments)
@@ -84,15 +72,8 @@ def test_a_correction_outlives_a_kill_and_comes_without_further_writes(
 
 def test_writes_in_order_get_no_correction(changes, cql):
     cql("CREATE TYPE $place (street text, zip int)")
-    cql(
-        f"CREATE TABLE $t (k int PRIMARY KEY, a int, l list<int>, m map<int, int>, u place) WITH {IMAGES}"
-    )
-    cql(
-        *(
-            f"UPDATE $t SET a = {a}, l = l + [{a}], m[{a}] = 1, u.street = 'x' WHERE k = 1"
-            for a in range(5)
-        )
-    )
+    cql(f"CREATE TABLE $t (k int PRIMARY KEY, a int, l list<int>, m map<int, int>, u place) WITH {IMAGES}")
+    cql(*(f"UPDATE $t SET a = {a}, l = l + [{a}], m[{a}] = 1, u.street = 'x' WHERE k = 1" for a in range(5)))
     envelopes = changes(*ALL, *DEBEZIUM, "--page-size", "1").end().lines()
     assert {one["after"]["a"] for one in envelopes} == set(range(5))
     assert all(one["source"]["txId"] for one in envelopes)
@@ -113,9 +94,7 @@ def test_static_cells_are_corrected(changes, cql):
     }
 
 
-def test_a_strongly_consistent_row_ends_with_its_last_cell_and_may_lack_an_image(
-    changes, cql, table
-):
+def test_a_strongly_consistent_row_ends_with_its_last_cell_and_may_lack_an_image(changes, cql, table):
     cql(
         f"CREATE TABLE $t (k int PRIMARY KEY, a int, b set<int>) WITH cdc = true AND {STRONG}",
         "INSERT INTO $t (k, a) VALUES (1, 1)",
@@ -135,25 +114,18 @@ def test_a_strongly_consistent_row_ends_with_its_last_cell_and_may_lack_an_image
 @pytest.mark.parametrize(
     ("statement", "warning"),
     [
-        (
-            "UPDATE $t USING TTL 900 SET v = 1 WHERE k = 1 AND c = 1",
-            "expire by their TTL",
-        ),
+        ("UPDATE $t USING TTL 900 SET v = 1 WHERE k = 1 AND c = 1", "expire by their TTL"),
         ("DELETE FROM $t WHERE k = 1 AND c > 1", "range or partition"),
         ("DELETE FROM $t WHERE k = 1", "range or partition"),
         ("TRUNCATE $t", "a truncation"),
     ],
 )
 def test_each_exception_gets_one_warning(changes, cql, statement, warning):
-    cql(
-        f"CREATE TABLE $t (k int, c int, v int, w int, PRIMARY KEY (k, c)) WITH {IMAGES} AND {STRONG}"
-    )
+    cql(f"CREATE TABLE $t (k int, c int, v int, w int, PRIMARY KEY (k, c)) WITH {IMAGES} AND {STRONG}")
     cql("INSERT INTO $t (k, c, w) VALUES (1, 1, 1)")
     arguments = "--state", "state", "--until-caught-up", *DEBEZIUM
     changes(*arguments).end()
     cql(statement, statement)
     assert changes(*arguments).end().text().count(warning) == 1
     assert warning not in changes(*ALL).end().text()
-    assert (
-        warning in changes("--snapshot", "--until-caught-up", *DEBEZIUM).end().text()
-    ) == ("TTL" in statement)
+    assert (warning in changes("--snapshot", "--until-caught-up", *DEBEZIUM).end().text()) == ("TTL" in statement)

@@ -24,9 +24,7 @@ def insert(name, k):
 
 
 def seen(run):
-    return {
-        (line["table"], line["key"]["k"]) for line in run.lines() if line.get("key")
-    }
+    return {(line["table"], line["key"]["k"]) for line in run.lines() if line.get("key")}
 
 
 def test_tables_appear_are_renamed_and_go(follow, cql, keyspace):
@@ -36,13 +34,7 @@ def test_tables_appear_are_renamed_and_go(follow, cql, keyspace):
     cql(insert("a", 1), insert("b", 2), insert("plain", 0), create("c"), insert("c", 3))
     cql(f"ALTER TABLE $plain WITH {CDC}", insert("plain", 4))
     run.until(lambda: len(seen(run)) == 4)
-    cql(
-        "ALTER TABLE $a RENAME TO d",
-        create("a"),
-        insert("a", 5),
-        insert("d", 6),
-        "DROP TABLE $b",
-    )
+    cql("ALTER TABLE $a RENAME TO d", create("a"), insert("a", 5), insert("d", 6), "DROP TABLE $b")
     cql("ALTER TABLE $c WITH cdc = {'enabled': false}")
     run.expect(f"{keyspace}.b was dropped")
     run.expect(f"{keyspace}.c has no CDC any more")
@@ -53,25 +45,17 @@ def test_tables_appear_are_renamed_and_go(follow, cql, keyspace):
     assert "there is no keyspace" in run.end(1).text()
 
 
-def test_one_file_resumes_all_tables_and_one_table_can_begin_again(
-    follow, changes, cql, keyspace
-):
+def test_one_file_resumes_all_tables_and_one_table_can_begin_again(follow, changes, cql, keyspace):
     cql(create("a"), create("t"), create("gone"), insert("a", 1), insert("t", 2))
     arguments = "--state", "state", "--until-caught-up"
     assert seen(follow(*arguments, "--snapshot").end()) == {("a", 1), ("t", 2)}
     cql("ALTER TABLE $a RENAME TO b", insert("b", 3), "DROP TABLE $gone")
     cql(create("new", "comment = ''"), insert("new", 4), f"ALTER TABLE $new WITH {CDC}")
     resumed = follow(*arguments).end()
-    assert (
-        seen(resumed) == {("b", 3), ("new", 4)} and "gone was dropped" in resumed.text()
-    )
+    assert seen(resumed) == {("b", 3), ("new", 4)} and "gone was dropped" in resumed.text()
     assert f"belongs to the keyspace {keyspace}" in changes(*arguments).end(1).text()
 
-    cql(
-        "ALTER TABLE $t WITH cdc = {'enabled': false}",
-        insert("t", 5),
-        f"ALTER TABLE $t WITH {CDC}",
-    )
+    cql("ALTER TABLE $t WITH cdc = {'enabled': false}", insert("t", 5), f"ALTER TABLE $t WITH {CDC}")
     assert f"run once with --exclude {keyspace}.t" in follow(*arguments).end(1).text()
     assert follow(*arguments, "--exclude", f"{keyspace}.t").end().lines() == []
     assert seen(follow(*arguments).end()) == {("t", 2), ("t", 5)}
@@ -100,46 +84,25 @@ def test_reading_begins_at_a_time(follow, changes, cql):
         return moment.isoformat(" ").replace("+", " +")
 
     times = [now()]
-    cql(
-        create("t"),
-        f"CREATE TABLE $u (k int PRIMARY KEY) WITH {CDC}",
-        insert("t", 1),
-        insert("u", 1),
-    )
+    cql(create("t"), f"CREATE TABLE $u (k int PRIMARY KEY) WITH {CDC}", insert("t", 1), insert("u", 1))
     times.append(now())
     cql(insert("t", 2), insert("u", 2))
-    before, between = (
-        follow("--from", moment, "--until-caught-up") for moment in times
-    )
+    before, between = (follow("--from", moment, "--until-caught-up") for moment in times)
     assert seen(between.end()) == {("t", 2), ("u", 2)}
     assert seen(before.end()) == {("t", 1), ("u", 1), ("t", 2), ("u", 2)}
     cql("TRUNCATE $t", insert("t", 3))
     for moment, operations in (times[1], ["truncate", "insert"]), (now(), []):
-        assert [
-            line["operation"]
-            for line in changes("--from", moment, "--until-caught-up").end().lines()
-        ] == operations
+        assert [line["operation"] for line in changes("--from", moment, "--until-caught-up").end().lines()] == operations
 
 
-def test_mistakes_are_explained(
-    follow, changes, spawn, address, cql, keyspace, tmp_path
-):
+def test_mistakes_are_explained(follow, changes, spawn, address, cql, keyspace, tmp_path):
     def ago(**duration):
         return (datetime.now(UTC) - timedelta(**duration)).isoformat()
 
-    cql(
-        create("t", "comment = ''"),
-        "ALTER TABLE $t WITH cdc = {'enabled': true, 'ttl': 3600}",
-    )
-    (tmp_path / "table").write_text(
-        '{"table": "a.b", "position": "0x", "snapshot": []}'
-    )
+    cql(create("t", "comment = ''"), "ALTER TABLE $t WITH cdc = {'enabled': true, 'ttl': 3600}")
+    (tmp_path / "table").write_text('{"table": "a.b", "position": "0x", "snapshot": []}')
     for arguments, status, message in [
-        (
-            f"--from {ago(hours=2)}",
-            1,
-            "older than the TTL of the CDC log, which keeps changes for 3600 s",
-        ),
+        (f"--from {ago(hours=2)}", 1, "older than the TTL of the CDC log, which keeps changes for 3600 s"),
         (f"--from {ago(minutes=30)}", 1, "has all changes only since 20"),
         (f"--from {ago(hours=-1)}", 1, "is in the future"),
         ("--from 2027-03-01T14:04:00", 2, "a time with its zone"),
@@ -151,7 +114,4 @@ def test_mistakes_are_explained(
         assert message in follow(*arguments.split()).end(status).text()
     assert follow(*ALL, "--format", "debezium", "--exclude", "t").end().text() == ""
     assert "--exclude needs a keyspace" in changes("--exclude", "t").end(1).text()
-    assert (
-        "there is no keyspace nope"
-        in spawn("changes", "--host", address, "nope").end(1).text()
-    )
+    assert "there is no keyspace nope" in spawn("changes", "--host", address, "nope").end(1).text()
