@@ -117,6 +117,13 @@ const SUBCOMMANDS: &[Subcommand] = &[
         run: |given| cql_transfer::main(cql_environment::system(), given.arguments),
     },
     Subcommand {
+        name: "promote",
+        summary: "Let a standby cluster take writes",
+        examples: &["--host standby.example.com"],
+        command: cql_transfer::promote::command,
+        run: |given| cql_transfer::promote::main(cql_environment::system(), given.arguments),
+    },
+    Subcommand {
         name: "backup",
         summary: "Back up a running cluster, now or on a schedule",
         examples: &[

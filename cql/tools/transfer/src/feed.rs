@@ -11,6 +11,7 @@ use std::time::Duration;
 use cql_client::describe_failure;
 use scylla::statement::Statement;
 
+use crate::error::Error;
 use crate::fault::Fault;
 use crate::request::{Retry, each_row};
 use crate::source::Source;
@@ -22,6 +23,7 @@ use position::Position;
 
 /// An idle feed responds after half of this. Each further attempt has twice as long, and a smaller page.
 const TIMEOUT_SECONDS: u64 = 4;
+const GAP: &str = "The position";
 const ATTEMPTS: Retry = Retry(4);
 /// An eventually consistent feed stays 5 s behind a node's clock, and a write may be 2 s ahead of it.
 pub(crate) const EVENTUAL_LAG_MICROS: i64 = 7_000_000;
@@ -52,6 +54,35 @@ impl Feed<'_> {
         self.read(&after.to_string(), after.clone()).await
     }
 
+    /// The changes up to a [frontier](Self::frontier). It does not wait, and has that position once it has them all.
+    pub(crate) async fn page_until(&self, after: &Position, end: &Position) -> Result<Page, Fault> {
+        let term = format!("{after} AND position <= {end}");
+        self.read(&term, after.clone()).await
+    }
+
+    /// A position that no transaction follows which was committed so far. It stands still while the table is idle.
+    pub(crate) async fn frontier(&self) -> Result<Position, Fault> {
+        Ok(self.read("frontier()", Position::default()).await?.position)
+    }
+
+    /// The position before the first write to the table; `None` if the log may lack one.
+    pub(crate) async fn created(&self) -> Result<Option<Position>, Fault> {
+        match self.read("created()", Position::default()).await {
+            Err(Fault::Permanent(error)) if Self::is_gap(&error) => Ok(None),
+            page => Ok(Some(page?.position)),
+        }
+    }
+
+    /// Whether a page has failed because its position cannot be followed.
+    pub(crate) fn is_gap(error: &Error) -> bool {
+        error.0.starts_with(GAP)
+    }
+
+    /// Whether a read has failed because the table has no log, as while a standby copies it.
+    pub(crate) fn is_off(error: &Error) -> bool {
+        error.0.contains("CDC is not enabled")
+    }
+
     /// The statement is not prepared, so that each response describes its own columns.
     async fn read(&self, term: &str, after: Position) -> Result<Page, Fault> {
         let (cluster, table, mut attempt) = (self.source.cluster, &self.source.table, 0);
@@ -69,7 +100,7 @@ impl Feed<'_> {
             match cluster.session.query_unpaged(statement, ()).await {
                 Ok(result) => break result,
                 Err(error) if ATTEMPTS.again(attempt, &error).await => attempt += 1,
-                Err(error) if describe_failure(&error).starts_with("The position") => {
+                Err(error) if describe_failure(&error).starts_with(GAP) => {
                     let why = describe_failure(&error);
                     return Err(Fault::permanent(format!("{why}. {}", self.remedy)));
                 }

@@ -38,7 +38,7 @@ use scylla::statement::Consistency;
 pub use error::Error;
 pub use inline::{InlineRows, Lines};
 use masks::Masks;
-pub use migrate::{command, main};
+pub use migrate::{command, main, promote};
 use options::Options;
 use statement::Statement;
 pub use summary::Summary;

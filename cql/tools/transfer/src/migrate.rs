@@ -7,7 +7,6 @@ mod check;
 mod compare;
 mod constraints;
 mod corrections;
-#[allow(dead_code, unused_imports, reason = "the follower does not use it yet")]
 mod definitions;
 mod difference;
 mod follow;
@@ -17,14 +16,17 @@ mod lists;
 mod masks;
 mod pieces;
 mod preconditions;
+pub mod promote;
 mod reconcile;
 mod reread;
 mod rows;
 mod rules;
 mod schema;
 mod spool;
+mod standby;
 mod state;
 mod statements;
+mod switch;
 mod writes;
 
 use std::cell::Cell;
@@ -36,6 +38,9 @@ use std::time::Duration;
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use cql_client::Environment;
+use cql_types::Uuid;
+use scylla::client::SelfIdentity;
+use scylla::client::session_builder::SessionBuilder;
 use scylla::statement::Consistency;
 
 use crate::error::{Error, counted, say};
@@ -50,7 +55,9 @@ use follow::context::{Context, Settings};
 use masks::MaskCheck;
 use reread::Rereader;
 use rules::Rules;
+use standby::Standby;
 use state::State;
+use switch::Switch;
 
 /// The rows are equal, but the target refused a part of the schema.
 const SCHEMA_INCOMPLETE: u8 = 3;
@@ -133,21 +140,39 @@ pub fn command() -> Command {
             flag("max-overwrites", "ROWS", "In how many rows --reconcile may delete or overwrite data that may be newer [default: 0]")
                 .value_parser(value_parser!(u64))
                 .requires("reconcile"),
-            Arg::new("follow")
-                .long("follow")
-                .action(ArgAction::SetTrue)
-                .help("Keep the target up to date; the source must be Messina, with CDC on each table"),
-            Arg::new("until-caught-up")
-                .long("until-caught-up")
-                .action(ArgAction::SetTrue)
-                .requires("follow")
-                .help("Apply the changes made so far, compare, and exit, as after SIGUSR1"),
-            fault::retry_timeout().requires("follow"),
         ])
+        .args(follow_args())
         .args(cql_client::prefixed_args("from"))
         .args(cql_client::prefixed_args("to"))
         .mut_arg("from", |from| from.required(true).help("A node of the source"))
         .mut_arg("to", |to| to.help("A node of the target [default: 127.0.0.1]"))
+}
+
+fn follow_args() -> [Arg; 5] {
+    [
+        Arg::new("follow")
+            .long("follow")
+            .action(ArgAction::SetTrue)
+            .help("Keep the target up to date; the source must be Messina, with CDC on each table"),
+        Arg::new("standby")
+            .long("standby")
+            .action(ArgAction::SetTrue)
+            .requires("follow")
+            .help("Let the target refuse other writers until `messina promote`"),
+        Arg::new("switch")
+            .long("switch")
+            .action(ArgAction::SetTrue)
+            .requires("follow")
+            .help(
+                "Catch up, make the source a standby of the target, promote the target, and exit",
+            ),
+        Arg::new("until-caught-up")
+            .long("until-caught-up")
+            .action(ArgAction::SetTrue)
+            .requires("follow")
+            .help("Apply the changes made so far, compare, and exit, as after SIGUSR1"),
+        fault::retry_timeout().requires("follow"),
+    ]
 }
 
 /// Runs `messina copy`. The first argument is the command's name.
@@ -167,10 +192,19 @@ async fn connect(
     environment: &'static dyn Environment,
     matches: &ArgMatches,
     side: &str,
+    follower: Option<Uuid>,
 ) -> Result<Cluster, Error> {
     let options =
         cql_client::Options::from_prefixed_matches(matches, side).map_err(|e| e.to_string())?;
-    let session = cql_client::connect(environment, &options)
+    let identify = |builder: SessionBuilder| match follower {
+        Some(id) => builder.custom_identity(
+            SelfIdentity::new()
+                .with_application_name(standby::APPLICATION_NAME)
+                .with_client_id(id.to_string()),
+        ),
+        None => builder,
+    };
+    let session = cql_client::connect_with(environment, &options, identify)
         .await
         .map_err(|e| e.to_string())?;
     let level = matches.get_one::<String>(&format!("{side}-consistency"));
@@ -268,9 +302,11 @@ fn check_comparison(matches: &ArgMatches) -> Result<(), Error> {
 }
 
 fn has_step(matches: &ArgMatches, step: &str) -> bool {
-    matches
-        .get_many::<String>("only")
-        .is_none_or(|mut only| only.any(|s| s == step))
+    match matches.get_many::<String>("only") {
+        Some(mut only) => only.any(|s| s == step),
+        // The application would wait for the comparison.
+        None => step != "compare" || !matches.get_flag("switch"),
+    }
 }
 
 async fn run(
@@ -286,9 +322,11 @@ async fn run(
     let reconciles = matches.get_flag("reconcile");
     let checks = matches.get_flag("check");
     let has_target = !checks || check::has_target(matches)?;
-    let from = connect(environment, matches, "from").await?;
+    let (follows, switches) = (matches.get_flag("follow"), matches.get_flag("switch"));
+    let follower = follows.then(standby::random_id).transpose()?;
+    let from = connect(environment, matches, "from", follower.filter(|_| switches)).await?;
     let to = if has_target {
-        Some(connect(environment, matches, "to").await?)
+        Some(connect(environment, matches, "to", follower).await?)
     } else {
         None
     };
@@ -308,10 +346,16 @@ async fn run(
         Some(to) if !checks => to,
         to => return Box::pin(check::run(&from, to.as_ref(), &keyspaces, &tables, matches)).await,
     };
-    let follows = matches.get_flag("follow");
+    let mut standby = None;
+    if follows {
+        standby = Box::pin(Standby::for_keyspaces([&from, &to], &keyspaces)).await?;
+    }
     let path: &PathBuf = matches.get_one("state").expect("it has a default");
     let state = (has("rows") || follows || reconciles && matches.get_flag("suspend-constraints"))
-        .then(|| State::open(path, environment.monotonic()))
+        .then(|| match &standby {
+            Some(_) => State::open_if_present(path, environment.monotonic()),
+            None => State::open(path, environment.monotonic()),
+        })
         .transpose()?;
     state
         .iter()
@@ -338,6 +382,13 @@ async fn run(
         return run_steps(copy, matches, &keyspaces, tables).await;
     };
     let constraints = Constraints::new(&to, state, matches.get_flag("suspend-constraints")).await?;
+    if let Some(follower) = follower {
+        let settings = settings(matches, &keyspaces, follower);
+        let context = Context::new([&from, &to], standby, &constraints, settings).await?;
+        return constraints
+            .guard(Box::pin(run_follower(copy, matches, &context)))
+            .await;
+    }
     let copy = Copy {
         constraints: Some(&constraints),
         ..copy
@@ -347,51 +398,108 @@ async fn run(
         .await
 }
 
-async fn run_steps<'k>(
-    mut copy: Copy<'_>,
-    matches: &'k ArgMatches,
-    keyspaces: &'k [String],
-    mut tables: Vec<(&'k str, String)>,
+async fn run_steps(
+    copy: Copy<'_>,
+    matches: &ArgMatches,
+    keyspaces: &[String],
+    mut tables: Vec<(&str, String)>,
 ) -> Result<ExitCode, Error> {
-    let Copy { from, to, jobs, .. } = copy;
     let has = |step| has_step(matches, step);
     let replication = matches.get_one::<String>("replication").map(String::as_str);
     let mut refused = 0;
-    if let Some(constraints) = copy.constraints.take_if(|_| matches.get_flag("follow")) {
-        let settings = Settings {
-            keyspaces,
-            excluded: matches
-                .get_many::<String>("exclude")
-                .into_iter()
-                .flatten()
-                .map(|name| name.replace('"', ""))
-                .collect(),
-            replication,
-            copies_schema: has("schema"),
-            copies_rows: has("rows"),
-            masks: MaskCheck::new(matches),
-            jobs,
-            retry_timeout: fault::retry_timeout_of(matches),
-        };
-        let context = Context::new(from, to, constraints, settings);
-        context
-            .is_finishing
-            .set(matches.get_flag("until-caught-up"));
-        let followed = follow::run(&context).await;
-        // The target may be needed just because the source has failed.
-        let resumed = constraints.resume_all().await;
-        if let (Err(_), Err(error)) = (&followed, &resumed) {
-            say(&error.0);
-        }
-        tables = followed?;
-        refused = context.refused.get() + resumed?;
-    } else {
-        tables.retain(|_| has("rows") || has("compare"));
-        for keyspace in keyspaces.iter().filter(|_| has("schema")) {
-            refused += schema::copy(from, to, keyspace, replication).await?;
-        }
+    tables.retain(|_| has("rows") || has("compare"));
+    for keyspace in keyspaces.iter().filter(|_| has("schema")) {
+        refused += schema::copy(copy.from, copy.to, keyspace, replication).await?;
     }
     finish(&copy, matches, keyspaces, &tables, refused).await
+}
+
+fn settings<'a>(matches: &'a ArgMatches, keyspaces: &'a [String], follower: Uuid) -> Settings<'a> {
+    let excluded = matches.get_many::<String>("exclude").into_iter().flatten();
+    Settings {
+        follower,
+        keyspaces,
+        excluded: excluded.map(|name| name.replace('"', "")).collect(),
+        replication: matches.get_one::<String>("replication").map(String::as_str),
+        copies_schema: has_step(matches, "schema"),
+        copies_rows: has_step(matches, "rows"),
+        is_read_only: matches.get_flag("standby") || matches.get_flag("switch"),
+        masks: MaskCheck::new(matches),
+        jobs: usize::from(*matches.get_one::<u16>("jobs").expect("it has a default")),
+        retry_timeout: fault::retry_timeout_of(matches),
+    }
+}
+
+/// Follows until it is asked to finish, and then compares or switches.
+async fn run_follower(
+    mut copy: Copy<'_>,
+    matches: &ArgMatches,
+    context: &Context<'_>,
+) -> Result<ExitCode, Error> {
+    let keyspaces = context.settings.keyspaces;
+    if context.settings.is_read_only && context.standby.is_none() {
+        return Err("the target cannot be a standby: it must be Messina, with the upgrade from 0.5 finalized, \
+            and no keyspace may use vnodes; without --standby and --switch it follows with a weaker guarantee".into());
+    }
+    let switch = matches
+        .get_flag("switch")
+        .then(|| Switch::new(context))
+        .transpose()?;
+    if let Some(switch) = &switch
+        && switch.is_promoting().await?
+    {
+        return switch.promote().await.map(|()| ExitCode::SUCCESS);
+    }
+    (context.is_finishing).set(switch.is_some() || matches.get_flag("until-caught-up"));
+    let followed = Box::pin(follow::run(context)).await;
+    // The target may be needed just because the source has failed.
+    let resumed = context.constraints.resume_all().await;
+    if let (Err(_), Err(error)) = (&followed, &resumed) {
+        say(&error.0);
+    }
+    let (mut definitions, refused) = (followed?, context.refused.get() + resumed?);
+    if !copy.compares && follow::needs_comparison(context) {
+        if switch.is_some() {
+            return Err("the standby had rows before it was followed; compare it first, with --until-caught-up".into());
+        }
+        say(
+            "The target had rows before it was followed, so only a comparison can tell that it is equal.",
+        );
+        copy.compares = true;
+    }
+    // The end of a copy starts the builds of a standby. A comparison waits for them by itself.
+    if context.standby.is_some() && (switch.is_some() || !copy.compares) {
+        let unbuilt = Box::pin(definitions::await_builds(context.to, keyspaces)).await?;
+        if !unbuilt.is_empty() {
+            return Err(format!(
+                "the target has not built {}; run this command again once it has",
+                unbuilt.join(", ")
+            )
+            .into());
+        }
+    }
+    if let Some(switch) = &switch {
+        if refused > 0 {
+            return Err("the standby lacks a part of the schema; see above".into());
+        }
+        definitions = Box::pin(switch.drain(definitions)).await?;
+    }
+    let mut code = ExitCode::SUCCESS;
+    if switch.is_none() || copy.compares {
+        let tables = follow::takeover::followed(context, &definitions);
+        let tables =
+            Vec::from_iter(tables.map(|one| (one.table.keyspace.as_str(), one.table.name.clone())));
+        code = Box::pin(finish(&copy, matches, keyspaces, &tables, refused)).await?;
+    }
+    if copy.compares {
+        let noted = Box::pin(follow::note_equal(context, &definitions)).await;
+        noted.map_err(Fault::into_error)?;
+    }
+    if let Some(switch) = &switch {
+        Box::pin(switch.reverse()).await?;
+        Box::pin(switch.promote()).await?;
+    }
+    Ok(code)
 }
 
 /// Copies and compares the rows, compares the definitions, and sums up. The target has refused so many parts of the schema.

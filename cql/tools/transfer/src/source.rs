@@ -78,6 +78,10 @@ impl Cluster {
         if extensions.is_some_and(|all| all.contains_key("transactional_mode")) {
             return Ok(false);
         }
+        // A follower may prepare the probe on any table.
+        if self.has_global_consistency(&table.keyspace).await? {
+            return Ok(false);
+        }
         let (name, key) = (table.quoted(), key_condition(table, true));
         let text = format!("DELETE FROM {name} USING TIMESTAMP ? WHERE {key}");
         let prepare =
@@ -91,6 +95,19 @@ impl Cluster {
             }
             Err(error) => Err(self.blame(&describe_failure(&error))),
         }
+    }
+
+    /// Whether all tables of a keyspace are strongly consistent.
+    async fn has_global_consistency(&self, keyspace: &str) -> Result<bool, Error> {
+        let query = "SELECT column_name FROM system_schema.columns WHERE keyspace_name = 'system_schema' \
+            AND table_name = 'scylla_keyspaces' AND column_name = 'consistency'";
+        if self.query::<(String,)>(query, ()).await?.is_empty() {
+            return Ok(false);
+        }
+        let query =
+            "SELECT consistency FROM system_schema.scylla_keyspaces WHERE keyspace_name = ?";
+        let rows: Vec<(Option<String>,)> = self.query(query, (keyspace,)).await?;
+        Ok(rows.iter().any(|(mode,)| mode.as_deref() == Some("global")))
     }
 
     /// Whether a query for the write times in a collection gives lists. Cassandra before 5.0 refuses it, or gives none.
@@ -180,6 +197,8 @@ pub(crate) struct Row {
     pub(crate) cells: Vec<Cell>,
     /// Seconds since the Unix epoch.
     pub(crate) read_at: i64,
+    /// The write time and TTL of its row marker, which only an [exact](Source::exact) read tells.
+    pub(crate) marker: Option<(i64, i32)>,
 }
 
 impl Row {
@@ -191,6 +210,7 @@ impl Row {
             is_static: key.len() < table.key_len(),
             cells: Vec::new(),
             read_at: 0,
+            marker: None,
         }
     }
 
@@ -244,6 +264,8 @@ pub(crate) struct Source<'a> {
     pub(crate) has_times: Vec<bool>,
     /// Whether it takes `USING TIMESTAMP`, as strongly consistent tables do not.
     pub(crate) takes_times: bool,
+    /// Whether rows have their markers, and the elements of lists their keys as paths.
+    is_exact: bool,
     /// The beginning of each query, up to `WHERE`.
     select: String,
     range: PreparedStatement,
@@ -254,6 +276,15 @@ pub(crate) struct Source<'a> {
 
 impl<'a> Source<'a> {
     pub(crate) async fn new(cluster: &'a Cluster, table: Table) -> Result<Self, Error> {
+        Self::with(cluster, table, false).await
+    }
+
+    /// Also reads what only Messina tells, after release 0.5.
+    pub(crate) async fn exact(cluster: &'a Cluster, table: Table) -> Result<Self, Error> {
+        Self::with(cluster, table, true).await
+    }
+
+    async fn with(cluster: &'a Cluster, table: Table, is_exact: bool) -> Result<Self, Error> {
         let (name, token) = (table.quoted(), table.token());
         let mut has_times = Vec::new();
         let mut select = format!("SELECT {token}");
@@ -269,7 +300,13 @@ impl<'a> Source<'a> {
             if has {
                 select += &format!(", {facts}");
             }
+            if is_exact && is_list(column) {
+                select += &format!(", system.list_keys({})", column.quoted());
+            }
             has_times.push(has);
+        }
+        if is_exact {
+            select += ", system.row_marker_writetime(), system.row_marker_ttl()";
         }
         let select = format!("{select} FROM {name} WHERE");
         let in_range = format!("{select} {token} > ? AND {token} <= ?");
@@ -283,6 +320,7 @@ impl<'a> Source<'a> {
         let mut source = Self {
             cluster,
             has_times,
+            is_exact,
             takes_times: cluster.takes_times(&table).await?,
             range,
             first_in_range: cluster.prepare(&format!("{in_range} LIMIT 1")).await?,
@@ -424,17 +462,24 @@ impl<'a> Source<'a> {
             let (mut key, mut cells, mut statics) = (Vec::new(), Vec::new(), Vec::new());
             for (at, (column, has_times)) in columns.iter().zip(&self.has_times).enumerate() {
                 let (value, facts) = (next(), has_times.then(|| [next(), next()]));
-                match (value, column.kind) {
-                    (None, _) => {}
-                    (Some(value), Kind::Partition | Kind::Clustering) => key.push(value.to_vec()),
-                    (Some(value), Kind::Static) => {
-                        push_cells(at, column, value, facts, &mut statics)?
+                let keys = (self.is_exact && is_list(column)).then(&mut next);
+                let (value, out) = match (value, column.kind) {
+                    (None, _) => continue,
+                    (Some(value), Kind::Partition | Kind::Clustering) => {
+                        key.push(value.to_vec());
+                        continue;
                     }
-                    (Some(value), Kind::Regular) => {
-                        push_cells(at, column, value, facts, &mut cells)?
-                    }
+                    (Some(value), Kind::Static) => (value, &mut statics),
+                    (Some(value), Kind::Regular) => (value, &mut cells),
+                };
+                let first = out.len();
+                push_cells(at, column, value, facts, out)?;
+                if let Some(keys) = keys {
+                    name_elements(column, keys, out.split_at_mut(first).1)?;
                 }
             }
+            let marker = next().and_then(bigint);
+            let marker = marker.map(|time| (time, next().and_then(seconds).unwrap_or(0)));
             let own = key
                 .get(..partition_len)
                 .ok_or("a row has no partition key")?;
@@ -446,6 +491,7 @@ impl<'a> Source<'a> {
                     is_static: true,
                     cells: statics,
                     read_at,
+                    marker: None,
                 });
             }
             if key.len() == key_len {
@@ -455,6 +501,7 @@ impl<'a> Source<'a> {
                     is_static: false,
                     cells,
                     read_at,
+                    marker,
                 });
             } else if key.len() > partition_len || !cells.is_empty() {
                 return Err("a row lacks clustering values, as only COMPACT STORAGE allows".into());
@@ -471,6 +518,26 @@ pub(crate) fn bigint(bytes: &[u8]) -> Option<i64> {
     bytes.try_into().ok().map(i64::from_be_bytes)
 }
 
+/// A TTL of zero would keep forever what is about to expire.
+fn seconds(bytes: &[u8]) -> Option<i32> {
+    Some(i32::from_be_bytes(bytes.try_into().ok()?).max(1))
+}
+
+/// Gives the elements of a list the result of `list_keys` as their paths.
+fn name_elements(column: &Column, keys: Option<&[u8]>, cells: &mut [Cell]) -> Result<(), Error> {
+    let ty = CqlType::List {
+        element: CqlType::TimeUuid.into(),
+        frozen: true,
+    };
+    let keys = keys.filter(|keys| validate(&ty, keys).is_ok());
+    let mut keys = keys.into_iter().flat_map(ListIter::trusted).flatten();
+    for cell in cells {
+        let missing = || format!("the keys of {} are hidden; grant UNMASK", column.quoted());
+        cell.path = keys.next().ok_or_else(missing)?.to_vec();
+    }
+    Ok(())
+}
+
 /// `facts` are the results of `writetime` and `ttl`.
 fn push_cells(
     at: usize,
@@ -479,13 +546,6 @@ fn push_cells(
     facts: Option<[Option<&[u8]>; 2]>,
     out: &mut Vec<Cell>,
 ) -> Result<(), Error> {
-    // A TTL of zero would keep forever what is about to expire.
-    let seconds = |bytes: &[u8]| {
-        bytes
-            .try_into()
-            .ok()
-            .map(|bytes| i32::from_be_bytes(bytes).max(1))
-    };
     let cell = |path: &[u8], value: &[u8], [time, ttl]: [Option<&[u8]>; 2]| Cell {
         column: at,
         path: path.to_vec(),

@@ -41,6 +41,11 @@ impl StateFile {
         })
     }
 
+    /// Also if that cannot be told, so that the use of the file reports the cause.
+    pub(crate) fn exists(path: &Path) -> bool {
+        path.try_exists().unwrap_or(true)
+    }
+
     /// `None` if the file does not exist.
     pub(crate) fn read<T: DeserializeOwned>(&self) -> Result<Option<T>, Error> {
         match File::open(&self.path) {

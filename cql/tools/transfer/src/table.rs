@@ -127,6 +127,11 @@ impl Table {
         quote_table(&self.keyspace, &self.name)
     }
 
+    /// Whether it has a list that is not frozen.
+    pub(crate) fn has_lists(&self) -> bool {
+        self.columns.iter().any(is_list)
+    }
+
     pub(crate) fn has_counters(&self) -> bool {
         self.columns
             .iter()

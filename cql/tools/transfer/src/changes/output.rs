@@ -17,7 +17,8 @@ use crate::table::Table;
 /// Standard output, which the readers of all tables share.
 pub(super) struct Printer {
     syncs: bool,
-    /// A write that failed may have left half a line, so nothing may follow it.
+    /// A write that failed may have left half a line, so nothing may follow it. Nor may a batch that Kafka has refused
+    /// for good be sent again, which would repeat the records that it has taken.
     failure: OnceCell<Error>,
 }
 
@@ -114,7 +115,14 @@ impl<'a> Output<'a> {
                 push(None);
             }
         }
-        self.send(options, records).await
+        if let Some(failure) = self.printer.failure.get() {
+            return Err(Fault::Permanent(failure.clone()));
+        }
+        let sent = self.send(options, records).await;
+        if let Err(Fault::Permanent(error)) = &sent {
+            self.printer.failure.get_or_init(|| error.clone());
+        }
+        sent
     }
 
     async fn send(

@@ -73,7 +73,8 @@ impl<'a> Decoder<'a> {
         }
         if *position != *self.page.position.0 {
             self.page.position = Position(position.into());
-            if is_end {
+            // A row without a change, which ends a page at a frontier, leaves the last change its own position.
+            if is_end && operation.is_some() {
                 self.end_transaction();
             }
         }

@@ -10,6 +10,9 @@ use crate::source::bigint;
 /// The first byte and the length of the positions whose fields are known; see `docs/internals/cdc.md`.
 const FORMAT: (Option<&u8>, usize) = (Some(&1), 55);
 
+/// A time, and the order within it. A transaction has the same place in the feeds of all its tables.
+pub(crate) type Place = (i64, u64);
+
 /// Its text is a CQL blob. The default precedes the oldest change that is kept.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -19,6 +22,11 @@ impl Position {
     /// The reader has all changes that were made before this time, by the clocks of the nodes.
     pub(crate) fn micros(&self) -> i64 {
         self.0.get(1..9).and_then(bigint).unwrap_or(0)
+    }
+
+    pub(crate) fn place(&self) -> Place {
+        let order = self.0.get(9..17).and_then(bigint).unwrap_or(0);
+        (self.micros(), order.cast_unsigned())
     }
 
     /// The ID of its table; the default has none.

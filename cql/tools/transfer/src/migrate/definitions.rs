@@ -77,6 +77,23 @@ impl Definition {
         Declaration::all(&self.statement)
     }
 
+    /// Whether a restore writes rows to it, which its feed lacks.
+    pub(super) async fn is_restoring(&self, from: &Cluster) -> bool {
+        if !self.statement.contains("[restoring ") {
+            return false;
+        }
+        // A user's comment can look like the marker, but release 0.5 has nothing else.
+        let query = format!(
+            "SELECT restore_id FROM system.messina_restores WHERE table_id = {}",
+            self.id
+        );
+        let rows: Result<Vec<(Option<Uuid>,)>, _> = from.query(&query, ()).await;
+        match rows.as_deref() {
+            Ok([(restore,)]) => restore.is_some(),
+            _ => self.statement.contains(" ranges done]'"),
+        }
+    }
+
     /// The columns of each unique index.
     pub(super) fn unique_indexes(&self) -> Vec<Vec<usize>> {
         self.unique_indexes.clone()
@@ -178,6 +195,14 @@ impl Definitions {
 /// builds, which every role can on a cluster with standby states.
 pub(super) async fn unbuilt(to: &Cluster, keyspaces: &[String]) -> Result<Vec<String>, Error> {
     let builds = Box::pin(builds::running(to, keyspaces)).await?;
+    Ok(Vec::from_iter(
+        builds.iter().flatten().map(ToString::to_string),
+    ))
+}
+
+/// Waits while builds make progress, and returns those that are not done.
+pub(super) async fn await_builds(to: &Cluster, keyspaces: &[String]) -> Result<Vec<String>, Error> {
+    let builds = Box::pin(builds::wait(to, keyspaces, |_| true)).await?;
     Ok(Vec::from_iter(
         builds.iter().flatten().map(ToString::to_string),
     ))

@@ -135,6 +135,7 @@ mod tests {
             is_static: false,
             cells: lifetimes.iter().enumerate().map(cell).collect(),
             read_at: 0,
+            marker: None,
         };
         assert_eq!(marker(&row.cells).map(|cell| cell.column), oldest);
         assert_eq!(Guess::of(&crate::fuzz::table("k int"), &row), guess);

@@ -171,7 +171,7 @@ impl Reconciliation<'_> {
                         "{why}: it keeps changing; pause the writes to it, and reconcile again"
                     );
                 }
-                Verdict::Different(lasting) => lasting,
+                Verdict::Different(lasting) => *lasting,
             };
             let found = lasting.differences();
             let what = describe(&found);

@@ -25,7 +25,7 @@ pub(super) enum Verdict<'a> {
     Equal,
     /// It did not prove equal, but no difference lasted. This describes the last one.
     Undecided(String),
-    Different(Lasting<'a>),
+    Different(Box<Lasting<'a>>),
 }
 
 /// The differences that one read has shown. A second read that shows the same can stand for all others.
@@ -166,13 +166,13 @@ impl<'a> Rereader<'a> {
                 return Ok(Verdict::Equal);
             }
             if fingerprint(&found) == sighting.fingerprint {
-                return Ok(Verdict::Different(Lasting {
+                return Ok(Verdict::Different(Box::new(Lasting {
                     rereader: self,
                     rows: [ours, theirs],
                     fingerprints: None,
                     since,
                     _turn: turn,
-                }));
+                })));
             }
         }
         self.watch(key).await
@@ -209,13 +209,13 @@ impl<'a> Rereader<'a> {
                 if lasting.is_empty() {
                     return Ok(Verdict::Undecided(describe(&found)));
                 }
-                return Ok(Verdict::Different(Lasting {
+                return Ok(Verdict::Different(Box::new(Lasting {
                     rereader: self,
                     rows: [ours, theirs],
                     fingerprints: Some(std::mem::take(lasting)),
                     since: *since,
                     _turn: turn,
-                }));
+                })));
             };
             drop(found);
             drop((ours, theirs, present, turn));

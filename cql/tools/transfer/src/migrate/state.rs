@@ -7,6 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::definitions::Link;
 use crate::error::Error;
 use crate::feed::position::Position;
 use crate::request::TokenRange;
@@ -39,6 +40,24 @@ pub(super) struct Followed {
     /// The source's count of the table's renames when the copy began.
     #[serde(default)]
     pub(super) renames: u32,
+    /// Release 0.5 has none, and matches columns by the two fields above.
+    #[serde(default)]
+    pub(super) link: Option<Link>,
+    /// Whether it gets whole transactions in order.
+    #[serde(default)]
+    pub(super) is_ordered: bool,
+    /// Whether the source's table was eventually consistent, so that its feed is in no order.
+    #[serde(default)]
+    pub(super) is_eventual: bool,
+    /// Whether it may have rows of somebody else, which a new copy would destroy.
+    #[serde(default)]
+    pub(super) has_other_rows: bool,
+    /// Whether rows were copied over others, so that only a comparison can tell that it is equal.
+    #[serde(default)]
+    pub(super) is_unchecked: bool,
+    /// Whether it must be emptied and copied again.
+    #[serde(default)]
+    pub(super) is_outdated: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -54,8 +73,8 @@ struct Contents {
 }
 
 pub(crate) struct State {
-    /// Two copies at once would both add to the counters.
-    file: StateFile,
+    /// Two copies at once would both add to the counters. A standby stores the progress of its follower itself.
+    file: Option<StateFile>,
     /// With the monotonic time of the last periodic save.
     contents: Mutex<(Contents, Duration)>,
 }
@@ -64,7 +83,43 @@ impl State {
     pub(super) fn open(path: &Path, now: Duration) -> Result<Self, Error> {
         let file = StateFile::lock(path, "copy")?;
         let contents = Mutex::new((file.read()?.unwrap_or_default(), now));
+        let file = Some(file);
         Ok(Self { file, contents })
+    }
+
+    /// For a standby, which needs a file only to take over what an earlier run has left in it.
+    pub(super) fn open_if_present(path: &Path, now: Duration) -> Result<Self, Error> {
+        if StateFile::exists(path) {
+            Self::open(path, now)
+        } else {
+            Ok(Self::in_memory())
+        }
+    }
+
+    pub(super) fn in_memory() -> Self {
+        Self {
+            file: None,
+            contents: Mutex::default(),
+        }
+    }
+
+    fn path(&self) -> String {
+        self.file.iter().map(StateFile::to_string).collect()
+    }
+
+    pub(super) fn all(&self) -> BTreeMap<String, Saved> {
+        self.contents.lock().0.tables.clone()
+    }
+
+    /// Forgets the target's table of this ID, under any name.
+    pub(super) fn forget_copy(&self, target: &str) -> Result<(), Error> {
+        let mut contents = self.contents.lock();
+        let tables = &mut contents.0.tables;
+        let count = tables
+            .extract_if(.., |_, saved| saved.ids[1] == target)
+            .count();
+        drop(contents);
+        if count > 0 { self.save() } else { Ok(()) }
     }
 
     pub(super) fn get(&self, table: &str) -> Option<Saved> {
@@ -97,7 +152,7 @@ impl State {
         let kind = if follows { "without" } else { "with" };
         Err(format!(
             "{} belongs to a copy {kind} --follow; name another file with --state",
-            self.file
+            self.path()
         )
         .into())
     }
@@ -170,7 +225,7 @@ impl State {
         if contents.constraints.is_empty() || !contents.target.is_disjoint(hosts) {
             return Ok(());
         }
-        Err(format!("{} has the suspended constraints of another target; finish that copy, or name another file with --state", self.file).into())
+        Err(format!("{} has the suspended constraints of another target; finish that copy, or name another file with --state", self.path()).into())
     }
 
     pub(super) fn tables_with_constraints(&self) -> Vec<String> {
@@ -210,11 +265,14 @@ impl State {
     }
 
     pub(super) fn save(&self) -> Result<(), Error> {
+        let Some(file) = &self.file else {
+            return Ok(());
+        };
         let contents = self.contents.lock();
         if contents.0.tables.is_empty() && contents.0.constraints.is_empty() {
-            self.file.remove()
+            file.remove()
         } else {
-            self.file.write(&contents.0)
+            file.write(&contents.0)
         }
     }
 }

@@ -51,6 +51,10 @@ impl<'a> Statements<'a> {
         Ok(statement)
     }
 
+    pub(super) async fn clear(&self) {
+        self.prepared.lock().await.clear();
+    }
+
     /// Sends one request.
     pub(super) async fn send(&self, writes: &[Write<'_>], retry: Retry) -> Result<(), Fault> {
         let mut statements = Vec::with_capacity(writes.len());

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::time::Duration;
 
 use cql_client::quote_table;
 use schema_dsl::plan::percent_of_ring;
@@ -9,8 +10,10 @@ use scylla::value::CqlValue;
 
 use super::node::{Node, unless_refused};
 use super::snapshot::{Snapshot, is_strong};
+use crate::error::{Error, say};
 use crate::request::ReadError;
 use crate::source::Cluster;
+use crate::table::joined;
 
 /// With its keyspace.
 type Name = (String, String);
@@ -170,4 +173,32 @@ async fn add_progress(node: &Node<'_>, builds: &mut [Build]) -> Result<(), ReadE
         build.violation = own().find_map(|(.., violation)| violation.clone());
     }
     Ok(())
+}
+
+/// For so long, builds may show no progress.
+const STALL: Duration = Duration::from_secs(60);
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// As [`running`], once the `chosen` builds have ended or make no progress.
+pub(super) async fn wait(
+    to: &Cluster,
+    keyspaces: &[String],
+    chosen: impl Fn(&Build) -> bool,
+) -> Result<Option<Vec<Build>>, Error> {
+    let (mut shown, mut since) = (String::new(), to.environment.monotonic());
+    while let Some(mut builds) = running(to, keyspaces).await? {
+        builds.retain(&chosen);
+        let running = builds.iter().filter(|one| one.violation.is_none());
+        let text = joined(running, ", ", ToString::to_string);
+        let now = to.environment.monotonic();
+        if text.is_empty() || text == shown && now >= since + STALL {
+            return Ok(Some(builds));
+        }
+        if text != shown {
+            say(&format!("Waiting for the target to build {text}"));
+            (shown, since) = (text, now);
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(None)
 }

@@ -1,13 +1,12 @@
 //! The step `compare` for the definitions. It reads both clusters with `DESCRIBE`, and waits for the target's builds.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use cql_client::quote_identifier;
 use schema_dsl::model::FunctionKind;
 use schema_dsl::plan::{Live, Product, Server};
 
-use super::builds::{self, Kind};
+use super::builds::{self, Build, Kind};
 use super::findings::{self, Finding, Target, Weight};
 use super::node::{self, Node};
 use super::snapshot::{parse, script};
@@ -15,11 +14,6 @@ use crate::error::{Error, say};
 use crate::migrate::schema::{Described, is_internal};
 use crate::request::ReadError;
 use crate::source::Cluster;
-use crate::table::joined;
-
-/// For so long, builds may show no progress.
-const STALL: Duration = Duration::from_secs(60);
-const PAUSE: Duration = Duration::from_millis(500);
 
 pub(crate) struct Verdict {
     /// Those that the user can remove.
@@ -131,31 +125,14 @@ impl Comparison<'_> {
     /// Waits while the target's builds of the source's indexes and views make progress.
     async fn add_builds(&mut self, keyspaces: &[String]) -> Result<(), Error> {
         let [_, to] = self.clusters;
-        let (mut shown, mut since) = (String::new(), to.environment.monotonic());
-        let builds = loop {
-            let Some(mut builds) = builds::running(to, keyspaces).await? else {
-                self.unknown.push(
-                    "whether the target has built its indexes and views; grant SELECT on system.\"IndexInfo\" and system.built_views there".to_owned(),
-                );
-                return Ok(());
-            };
-            builds.retain(|one| {
-                let name = (one.kind, one.keyspace.clone(), one.name.clone());
-                self.derived.contains(&name)
-            });
-            let running = builds.iter().filter(|one| one.violation.is_none());
-            let (text, now) = (
-                joined(running, ", ", ToString::to_string),
-                to.environment.monotonic(),
+        let is_derived = |one: &Build| {
+            (self.derived).contains(&(one.kind, one.keyspace.clone(), one.name.clone()))
+        };
+        let Some(builds) = builds::wait(to, keyspaces, is_derived).await? else {
+            self.unknown.push(
+                "whether the target has built its indexes and views; grant SELECT on system.\"IndexInfo\" and system.built_views there".to_owned(),
             );
-            if text.is_empty() || text == shown && now >= since + STALL {
-                break builds;
-            }
-            if text != shown {
-                say(&format!("Waiting for the target to build {text}"));
-                (shown, since) = (text, now);
-            }
-            tokio::time::sleep(PAUSE).await;
+            return Ok(());
         };
         self.findings.extend(builds.iter().map(|build| {
             let text = format!("the target has not built {build}; compare again once it has");

@@ -1,37 +1,48 @@
 //! What the followers of all tables share. They run in one task.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use cql_types::Uuid;
 use tokio::sync::{Mutex, Semaphore};
 
+use crate::error::Error;
+use crate::fault::Backoff;
 use crate::migrate::constraints::Constraints;
 use crate::migrate::masks::MaskCheck;
+use crate::migrate::standby::Standby;
 use crate::migrate::state::State;
 use crate::source::Cluster;
 
-/// The keyspace and name of a table.
-pub(crate) type Name<'k> = (&'k str, String);
-
-pub(crate) struct Settings<'k> {
-    pub(crate) keyspaces: &'k [String],
+pub(crate) struct Settings<'a> {
+    /// The `CLIENT_ID` of this process.
+    pub(crate) follower: Uuid,
+    pub(crate) keyspaces: &'a [String],
     /// As `keyspace.table`, without quotes.
     pub(crate) excluded: Vec<String>,
-    pub(crate) replication: Option<&'k str>,
+    pub(crate) replication: Option<&'a str>,
     pub(crate) copies_schema: bool,
     pub(crate) copies_rows: bool,
-    pub(crate) masks: MaskCheck<'k>,
+    /// Whether the target refuses other writers.
+    pub(crate) is_read_only: bool,
+    pub(crate) masks: MaskCheck<'a>,
     pub(crate) jobs: usize,
     pub(crate) retry_timeout: Duration,
 }
 
-pub(crate) struct Context<'a, 'k> {
-    pub(super) from: &'a Cluster,
-    pub(super) to: &'a Cluster,
-    pub(super) state: &'a State,
-    pub(super) constraints: &'a Constraints<'a>,
-    pub(super) settings: Settings<'k>,
+pub(crate) struct Context<'a> {
+    pub(crate) from: &'a Cluster,
+    pub(crate) to: &'a Cluster,
+    /// `None` if the target cannot store positions, which the state file then has.
+    pub(crate) standby: Option<Standby<'a>>,
+    /// The source, if it is recent enough to be followed in order and to become a standby.
+    pub(crate) source: Option<Standby<'a>>,
+    /// With the state file.
+    pub(crate) constraints: &'a Constraints<'a>,
+    /// What the standby has stored, and the progress since.
+    cache: State,
+    pub(crate) settings: Settings<'a>,
     /// One table is copied at a time.
     pub(super) copying: Mutex<()>,
     /// Cassandra does not take schema changes at once safely.
@@ -44,22 +55,30 @@ pub(crate) struct Context<'a, 'k> {
     pub(super) applied: Cell<u64>,
     /// Whether followers end when they have caught up.
     pub(crate) is_finishing: Cell<bool>,
+    /// The IDs of the standby's tables whose follower this process has been.
+    pub(super) owned: RefCell<BTreeSet<Uuid>>,
+    /// By the ID of the target's table.
+    pub(super) paces: RefCell<BTreeMap<String, Pace>>,
+    /// The tables whose TTL columns it has warned of.
+    pub(super) expiring: RefCell<BTreeSet<String>>,
     /// The parts of the schema that the target has refused.
     pub(crate) refused: Cell<u64>,
 }
 
-impl<'a, 'k> Context<'a, 'k> {
-    pub(crate) fn new(
-        from: &'a Cluster,
-        to: &'a Cluster,
+impl<'a> Context<'a> {
+    pub(crate) async fn new(
+        [from, to]: [&'a Cluster; 2],
+        standby: Option<Standby<'a>>,
         constraints: &'a Constraints<'a>,
-        settings: Settings<'k>,
-    ) -> Self {
-        Self {
+        settings: Settings<'a>,
+    ) -> Result<Self, Error> {
+        Ok(Self {
             from,
             to,
-            state: constraints.state,
+            standby,
+            source: Standby::of(from).await?,
             constraints,
+            cache: State::in_memory(),
             copying: Mutex::new(()),
             altering: Mutex::new(()),
             applying: Semaphore::new(settings.jobs),
@@ -67,11 +86,59 @@ impl<'a, 'k> Context<'a, 'k> {
             current_at: RefCell::default(),
             applied: Cell::new(0),
             is_finishing: Cell::new(false),
+            owned: RefCell::default(),
+            paces: RefCell::default(),
+            expiring: RefCell::default(),
             refused: Cell::new(0),
+        })
+    }
+
+    /// The progress of all tables, by their quoted names.
+    pub(crate) const fn state(&self) -> &State {
+        match self.standby {
+            Some(_) => &self.cache,
+            None => self.constraints.state,
         }
     }
 
-    pub(super) fn count_refused(&self, parts: u64) {
-        self.refused.update(|count| count + parts);
+    /// A source of release 0.5 has no ID.
+    pub(super) fn source_id(&self) -> &str {
+        self.source.as_ref().map_or("", |source| &source.id)
     }
+
+    pub(crate) fn backoff(&self) -> Backoff {
+        Backoff::new(self.from.environment, self.settings.retry_timeout)
+    }
+
+    pub(crate) fn is_excluded(&self, keyspace: &str, name: &str) -> bool {
+        (self.settings.excluded).contains(&format!("{keyspace}.{name}"))
+    }
+
+    /// Notes that the target has the changes of a table up to a microsecond.
+    pub(super) fn show(&self, table: &str, current_at: i64) {
+        if let Some(shown) = self.current_at.borrow_mut().get_mut(table) {
+            *shown = (*shown).max(Some(current_at));
+        }
+    }
+
+    pub(super) fn count_applied(&self, changes: usize) {
+        self.applied.update(|count| count + changes as u64);
+    }
+}
+
+/// Why the followers of the tables have ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    CaughtUp,
+    /// The tables must be set up again.
+    Stale,
+}
+
+/// What a table waits for. It outlasts schema changes, which could otherwise make the table wait for ever.
+#[derive(Default)]
+pub(super) struct Pace {
+    /// The monotonic time from which no earlier write is in flight; `None` if one may just have been sent.
+    pub(super) settled_at: Option<Duration>,
+    /// The microsecond that the feed must reach for the copied rows to be exact.
+    pub(super) exact_at: Option<i64>,
 }

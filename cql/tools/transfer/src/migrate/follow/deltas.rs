@@ -1,9 +1,9 @@
-//! The statements that repeat a change with its write time. They add no elements to lists, so they are idempotent.
+//! The statements that repeat a change with its write time. They append to no list, so they are idempotent.
 
 use std::collections::BTreeMap;
 
 use cql_client::quote_identifier;
-use cql_types::{CqlType, TupleIter};
+use cql_types::{CqlType, ListIter, MapIter, TupleIter};
 
 use super::ranges;
 use crate::feed::change::{Change, Delta, Operation};
@@ -40,6 +40,8 @@ pub(super) struct Deltas<'a> {
     update: String,
     update_statics: String,
     elements: BTreeMap<usize, Elements>,
+    /// Whether the target's lists have the keys of the source's. Otherwise their elements are left out.
+    has_list_keys: bool,
 }
 
 fn single_cells(table: &Table, kind: Kind) -> impl Iterator<Item = (usize, &Column)> {
@@ -83,6 +85,7 @@ impl<'a> Deltas<'a> {
                 CqlType::Udt { def, .. } => joined(&def.fields, ", ", |(field, _)| {
                     format!("{quoted}.{} = ?", quote_identifier(field))
                 }),
+                CqlType::List { .. } => format!("{quoted}[SCYLLA_TIMEUUID_LIST_INDEX(?)] = ?"),
                 _ => format!("{quoted} = {quoted} + ?"),
             };
             let elements = Elements {
@@ -101,12 +104,24 @@ impl<'a> Deltas<'a> {
             update: update_all(Kind::Regular),
             update_statics: update_all(Kind::Static),
             elements: elements.collect(),
+            has_list_keys: false,
+        }
+    }
+
+    pub(super) fn with_list_keys(self) -> Self {
+        Self {
+            has_list_keys: true,
+            ..self
         }
     }
 
     /// `now` is in microseconds.
     pub(super) fn of(&self, change: &Change, now: i64) -> Vec<Write<'_>> {
-        let time = change.write_time.unwrap_or(now);
+        self.at(change, change.write_time.unwrap_or(now), now)
+    }
+
+    /// As [`Deltas::of`], with another write time.
+    pub(super) fn at(&self, change: &Change, time: i64, now: i64) -> Vec<Write<'_>> {
         let deletes = ranges::deleted(self.table, change)
             .into_iter()
             .map(|(condition, values)| {
@@ -163,7 +178,10 @@ impl<'a> Deltas<'a> {
                 ));
             }
             match &column.ty {
-                CqlType::List { .. } => {}
+                CqlType::List { .. } if !self.has_list_keys => {}
+                CqlType::List { .. } => writes.extend(
+                    list_elements(delta).map(|values| ((&elements.add).into(), updated(&values))),
+                ),
                 CqlType::Udt { def, .. } => writes.push((
                     (&elements.add).into(),
                     updated(&fields(def.fields.len(), delta)),
@@ -182,6 +200,18 @@ impl<'a> Deltas<'a> {
         }
         writes
     }
+}
+
+/// The bound key and value of each element of a list that is written or deleted.
+fn list_elements(delta: &Delta) -> impl Iterator<Item = Vec<u8>> {
+    let written = delta.value.iter().flat_map(|map| MapIter::trusted(map));
+    let removed = delta.removed.iter().flat_map(|set| ListIter::trusted(set));
+    let written = written.map(|(key, value)| [Some(key), Some(value)]);
+    written.chain(removed.map(|key| [key, None])).map(|pair| {
+        let mut out = Vec::new();
+        pair.into_iter().for_each(|one| push_value(one, &mut out));
+        out
+    })
 }
 
 /// The bound values of the fields of a user type.

@@ -1,377 +1,352 @@
-//! Keeps one table up to date. After a fault or a schema change it begins again from the saved state.
+//! Copies one table and applies its feed, until an ordered table is exact, and for ever for any other.
 //!
 //! The copy and the feed take turns, so that the position does not expire during a long copy, and so that each write
 //! which the copy has missed is applied after it.
 
+use std::cell::Cell;
 use std::time::Duration;
 
-use tokio::sync::MutexGuard;
+use tokio::sync::{MutexGuard, Notify};
 
-use super::alter::{self, Definition};
-use super::context::{Context, Name};
+use super::context::{Context, Outcome, Pace};
+use super::pair::{FULL_DELTAS, Pair, REMEDY, Start};
 use super::replace::Replace;
 use super::replay::Replay;
+use super::replayer::Replayer;
+use super::setup::Setup;
+use super::transactions::{Ordered, PARTITIONS, Pending};
+use super::{merge, snapshot};
 use crate::error::{Error, say};
 use crate::fault::{Backoff, Fault};
 use crate::feed::Feed;
 use crate::feed::change::{Operation, Page};
-use crate::feed::option::CdcOption;
-use crate::feed::position::Position;
 use crate::migrate::constraints::Afterwards;
 use crate::migrate::rows::{self, SETTLING};
-use crate::migrate::schema::{self, Described};
-use crate::migrate::state::{Followed, Saved};
+use crate::migrate::schema;
+use crate::migrate::standby::Phase;
+use crate::migrate::standby::lease::Lease;
 use crate::migrate::statements::Statements;
 use crate::request::RING;
 use crate::source::Source;
-use crate::table::{Table, is_list};
 
-const REMEDY: &str = "To copy the table again, drop it on the target, and run the same command";
-const FULL_DELTAS: Option<(&str, &str)> = Some(("delta", "full"));
 /// The copy gives way to the feed so many times within the TTL of the log.
 const SLICES_PER_TTL: u32 = 4;
+/// How often the source is asked whether it has begun to log a table.
+const LOG_INTERVAL: Duration = Duration::from_secs(5);
+/// How often a standby gets the progress of a copy.
+const STORE_INTERVAL: Duration = Duration::from_secs(1);
 
 enum Writer<'a> {
     Replay(Replay<'a>),
     Replace(Box<Replace<'a>>),
+    Ordered(&'a Ordered<'a>),
 }
 
-pub(super) struct Follower<'a, 'k> {
-    context: &'a Context<'a, 'k>,
-    name: Name<'k>,
-    quoted: String,
+/// What one attempt reads and writes.
+struct Attempt<'a> {
+    from: &'a Source<'a>,
+    to: &'a Source<'a>,
+    lease: Option<&'a Lease<'a>>,
+    writer: Writer<'a>,
+}
+
+pub(super) struct Follower<'a> {
+    context: &'a Context<'a>,
+    pair: &'a Pair<'a>,
     backoff: Backoff,
-    /// The objects that the target has been asked to create.
-    created: Described,
     turn: Option<MutexGuard<'a, ()>>,
-    /// Whether an earlier run or attempt may have left writes in flight.
-    must_settle: bool,
-    has_warned_of_expiry: bool,
+
+    partitions_max: Cell<usize>,
 }
 
-impl<'a, 'k> Follower<'a, 'k> {
-    pub(super) fn new(context: &'a Context<'a, 'k>, name: Name<'k>) -> Self {
-        let quoted = cql_client::quote_table(name.0, &name.1);
-        context.current_at.borrow_mut().insert(quoted.clone(), None);
+impl<'a> Follower<'a> {
+    pub(super) fn new(pair: &'a Pair<'a>) -> Self {
         Self {
-            context,
-            name,
-            backoff: Backoff::new(context.from.environment, context.settings.retry_timeout),
-            created: Vec::new(),
+            context: pair.context,
+            pair,
+            backoff: pair.context.backoff(),
             turn: None,
-            has_warned_of_expiry: false,
-            must_settle: context.state.get(&quoted).is_some(),
-            quoted,
+            partitions_max: Cell::new(PARTITIONS),
         }
     }
 
-    fn blame(&self, error: &Error) -> Error {
-        format!("{}: {error}", self.quoted).into()
-    }
-
-    /// Checks that the table can be followed.
-    pub(super) async fn check(&self) -> Result<(), Error> {
-        let Context {
-            from, to, settings, ..
-        } = self.context;
-        let check = async {
-            let table = Table::load(&from.session, self.name.0, &self.name.1).await?;
-            Box::pin(settings.masks.run([from, to], &table)).await?;
-            CdcOption::load(from, &table)
-                .await?
-                .require(&table, FULL_DELTAS)
-        };
-        check.await.map_err(|error| self.blame(&error))
-    }
-
-    /// Runs before the keyspace's schema is copied, whose new indexes may need new columns.
-    pub(super) async fn prepare_schema(&mut self) -> Result<(), Error> {
-        let definition = Definition::load(self.context.from, self.name.0, &self.name.1).await?;
-        self.alter(&definition)
-            .await
-            .map_err(|fault| self.blame(&fault.into_error()))?;
-        self.created = definition.objects;
-        Ok(())
-    }
-
-    /// Ends when it is asked to and has caught up, or with the name if the source has dropped the table.
-    pub(super) async fn run(mut self) -> Result<Option<Name<'k>>, Error> {
-        let mut last_ranges = None;
+    /// Ends when it is asked to and has caught up, or when it has handed its table to the replayer.
+    pub(super) async fn run(
+        mut self,
+        setup: &Setup<'a>,
+        replayer: &Replayer<'a>,
+    ) -> Result<Outcome, Error> {
+        let (pair, mut last_ranges) = (self.pair, None);
         while let Err(fault) = Box::pin(self.attempt()).await {
-            let ranges = self
-                .context
-                .state
-                .get(&self.quoted)
-                .map(|saved| saved.ranges);
+            let ranges = pair.saved().map(|saved| saved.ranges);
             if ranges != last_ranges {
                 self.backoff.note_progress();
                 last_ranges = ranges;
             }
-            if schema::find_id(self.context.from, self.name.0, &self.name.1).await == Ok(None) {
-                say(&format!(
-                    "{}: dropped on the source; the target keeps it",
-                    self.quoted
-                ));
-                self.context.current_at.borrow_mut().remove(&self.quoted);
-                return Ok(Some(self.name));
-            }
             self.turn = None;
-            self.backoff.pause(&self.quoted, fault).await?;
+            if setup.is_stale(&[pair]).await {
+                return Ok(Outcome::Stale);
+            }
+            self.backoff.pause(&pair.quoted, fault).await?;
         }
-        Ok(None)
-    }
-
-    /// The progress on the target's table of this ID.
-    fn followed(&self, definition: &Definition, target: &str) -> Result<Option<Followed>, Fault> {
-        match self
-            .context
-            .state
-            .get(&self.quoted)
-            .filter(|saved| saved.ids[1] == target)
-        {
-            Some(saved) if saved.ids[0] != definition.id => Err(Fault::permanent(format!(
-                "the source has another table of this name now. {REMEDY}"
-            ))),
-            // The copied values would stay under the former names, and the feed would fill the new ones.
-            Some(Saved {
-                followed: Some(followed),
-                ..
-            }) if followed.renames != definition.renames => Err(Fault::permanent(format!(
-                "the source has renamed it or one of its columns. {REMEDY}"
-            ))),
-            saved => Ok(saved.and_then(|saved| saved.followed)),
+        if pair.is_ordered() {
+            replayer.join(pair);
         }
+        replayer
+            .awaited
+            .update(|count| count - usize::from(pair.can_be_ordered));
+        Ok(Outcome::CaughtUp)
     }
 
-    fn update(&self, change: impl FnOnce(&mut Followed)) -> Result<(), Error> {
-        let now = self.context.from.environment.monotonic();
-        self.context.state.update(&self.quoted, now, |saved| {
-            _ = saved.followed.as_mut().map(change)
-        })
+    fn pace<T>(&self, change: impl FnOnce(&mut Pace) -> T) -> T {
+        change(
+            self.context
+                .paces
+                .borrow_mut()
+                .entry(self.pair.target.clone())
+                .or_default(),
+        )
     }
 
-    /// Gives the target's table the source's columns, and returns whether there is such a table.
-    async fn alter(&self, definition: &Definition) -> Result<bool, Fault> {
-        let Context {
-            from, to, state, ..
-        } = self.context;
-        let Some(id) = schema::find_id(to, self.name.0, &self.name.1).await? else {
-            return Ok(false);
-        };
-        if let Some(followed) = self.followed(definition, &id)?
-            && followed.dropped_until < definition.dropped_until()
-        {
-            alter::drop_columns(to, definition, followed.dropped_until).await?;
-            self.update(|followed| followed.dropped_until = definition.dropped_until())?;
-            state.save()?;
-        }
-        alter::add_dependencies(from, to, definition).await?;
-        self.context
-            .count_refused(alter::add_columns(to, definition).await?);
-        Ok(true)
+    /// Notes whether an interruption would leave writes in flight.
+    fn note_writing(&self, is_writing: bool) {
+        self.pace(|pace| pace.settled_at = (!is_writing).then_some(Duration::ZERO));
     }
 
-    /// Reads the table's definition, and makes the target fit it.
-    async fn define(&mut self) -> Result<Definition, Fault> {
-        let Context {
-            from, to, settings, ..
-        } = self.context;
-        let definition = Definition::load(from, self.name.0, &self.name.1).await?;
+    /// Checks that the table can be followed, and that the target takes its stored rows.
+    async fn prepare(&self) -> Result<(), Fault> {
+        let (context, definition) = (self.context, self.pair.definition);
         if let Err(error) = definition.cdc.require(&definition.table, FULL_DELTAS) {
             // A new table often gets its options later, and must not stop the others.
-            return Err(match self.context.state.get(&self.quoted) {
-                Some(_) => Fault::permanent(format!("{error}. {REMEDY}")),
-                None if self.context.is_finishing.get() => Fault::Permanent(error),
-                None => Fault::Transient(format!("{error}; --exclude leaves a table out").into()),
+            return Err(match self.pair.saved() {
+                Some(_) if context.standby.is_none() => {
+                    Fault::permanent(format!("{error}. {REMEDY}"))
+                }
+                _ if context.is_finishing.get() => Fault::Permanent(error),
+                _ => Fault::Transient(format!("{error}; --exclude leaves a table out").into()),
             });
         }
-        if settings.copies_schema {
-            let _altering = self.context.altering.lock().await;
-            let mut new = definition.objects.clone();
-            if self.alter(&definition).await? {
-                new.retain(|object| object.1 != "table" && !self.created.contains(object));
-            } else {
-                alter::add_dependencies(from, to, &definition).await?;
-            }
-            let refused = schema::create(to, self.name.0, &new).await?;
-            self.context.count_refused(refused);
-            if refused == 0 {
-                let missing = alter::report_missing(to, &definition, &new).await?;
-                self.context.count_refused(missing);
-            }
-            self.created.clone_from(&definition.objects);
+        if context.standby.is_some() && definition.is_restoring(context.from).await {
+            say(&format!(
+                "{}: waiting until the source has restored it",
+                self.pair.quoted
+            ));
+            // The end of the restore changes the definitions, which ends this follower.
+            return std::future::pending().await;
         }
-        if schema::find_id(to, self.name.0, &self.name.1)
-            .await?
-            .is_none()
-        {
-            return Err(Fault::permanent("the target has no such table; create it"));
-        }
-        let theirs = alter::load(to, &definition.table).await?;
-        schema::check_fit(&definition.table, &theirs).map_err(Fault::Permanent)?;
         // A new mask holds up only its own table, which goes on after a grant.
-        Box::pin(settings.masks.run([from, to], &definition.table)).await?;
-        self.suspend_constraints(&definition).await?;
-        self.has_warned_of_expiry = self.has_warned_of_expiry
-            || schema::warn_of_expiry(&definition.table, &definition.declarations());
-        Ok(definition)
-    }
-
-    async fn suspend_constraints(&self, definition: &Definition) -> Result<(), Fault> {
-        let Context {
-            constraints,
-            settings,
-            altering,
-            ..
-        } = self.context;
-        let afterwards = if settings.copies_schema {
+        self.pair.check_masks().await?;
+        if context.standby.is_some() {
+            return Ok(());
+        }
+        let afterwards = if context.settings.copies_schema {
             Afterwards::OfSource
         } else {
             Afterwards::Own
         };
-        let _altering = altering.lock().await;
-        constraints
-            .suspend(&definition.table, &definition.declarations(), afterwards)
-            .await
+        let (_altering, declared) = (context.altering.lock().await, definition.declarations());
+        (context
+            .constraints
+            .suspend(&definition.table, &declared, afterwards))
+        .await
     }
 
     async fn attempt(&mut self) -> Result<(), Fault> {
-        let context = self.context;
-        let definition = self.define().await?;
-        let target = schema::id(context.to, &definition.table).await?;
-        let followed = self.followed(&definition, &target)?;
-        let from = Source::new(context.from, definition.table.clone())
-            .await?
-            .read_only();
-        let to = Source::new(context.to, definition.table.clone()).await?;
-        let feed = Feed {
-            source: &from,
-            remedy: REMEDY,
-        };
-        if self.must_settle && (!to.takes_times || to.table.columns.iter().any(is_list)) {
-            tokio::time::sleep(SETTLING).await;
+        let (context, pair) = (self.context, self.pair);
+        self.prepare().await?;
+        let lease = pair.lease().await?;
+        let from = pair.source().await?;
+        let to = Source::new(context.to, from.table.clone()).await?;
+        if pair.saved().is_some() && !pair.is_ordered() && (!to.takes_times || to.table.has_lists())
+        {
+            let now = context.from.environment.monotonic();
+            let settled_at = self.pace(|pace| *pace.settled_at.get_or_insert(now + SETTLING));
+            tokio::time::sleep(settled_at.saturating_sub(now)).await;
         }
-        self.must_settle = false;
-        let position = match followed {
-            Some(followed) => followed.position,
-            None => self.begin(&definition, target, &feed, &to).await?,
+        self.note_writing(false);
+        if pair.followed().is_none_or(|followed| followed.is_outdated) {
+            self.begin(&Pair::feed(&from), &to, lease.as_ref()).await?;
+        }
+        let statements = Statements::new(context.to);
+        let (ordered, lease) = match lease {
+            Some(lease) if pair.is_ordered() => (Some(Ordered::new(pair, lease)), None),
+            lease => (None, lease),
         };
-        self.follow(&definition, &feed, &to, position).await
+        let writer = match &ordered {
+            Some(ordered) => Writer::Ordered(ordered),
+            None if to.takes_times => Writer::Replay(Replay::new(&from, &to, &statements)),
+            None => {
+                let unique = pair.definition.unique_indexes();
+                Writer::Replace(Box::new(
+                    Replace::new(&from, &to, &statements, unique).await?,
+                ))
+            }
+        };
+        let attempt = Attempt {
+            from: &from,
+            to: &to,
+            lease: lease
+                .as_ref()
+                .or(ordered.as_ref().map(|ordered| &ordered.lease)),
+            writer,
+        };
+        self.follow(&attempt).await
     }
 
-    /// Notes the first position.
+    /// Empties an outdated table, and notes the first position.
     async fn begin(
         &mut self,
-        definition: &Definition,
-        target: String,
         feed: &Feed<'_>,
         to: &Source<'_>,
-    ) -> Result<Position, Fault> {
-        let Context {
-            from,
-            settings,
-            state,
-            copying,
-            current_at,
-            ..
-        } = self.context;
-        current_at.borrow_mut().insert(self.quoted.clone(), None);
-        let is_empty = to.is_empty(RING).await?;
+        lease: Option<&Lease<'_>>,
+    ) -> Result<(), Fault> {
+        let (context, pair) = (self.context, self.pair);
+        let is_outdated = pair.followed().is_some();
+        // The standby keeps the old rows only in this state.
+        if is_outdated && pair.phase() != Some(Phase::Copying) {
+            return Err(Fault::Altered);
+        }
+        let is_empty = is_outdated || to.is_empty(RING).await?;
         // A copy deletes nothing, so only an empty table can do without the feed until its turn.
         if is_empty {
-            self.turn = Some(copying.lock().await);
-            if !definition.is_current(from).await? {
+            self.turn = Some(context.copying.lock().await);
+            if !pair.definitions.is_current(context.from).await? {
                 return Err(Fault::Altered);
             }
         }
-        let position = feed.now().await?;
-        // A table that was created since would otherwise lack its first rows.
-        let copies = settings.copies_rows || is_empty;
-        let saved = Saved {
-            ids: [definition.id.clone(), target],
-            started: from.environment.wall_micros(),
-            ranges: if copies {
-                rows::ranges(settings.jobs)
-            } else {
-                Vec::new()
-            },
-            refused: 0,
-            was_empty: is_empty,
-            followed: Some(Followed {
-                position: position.clone(),
-                dropped_until: definition.dropped_until(),
-                renames: definition.renames,
-            }),
+        let position = match feed.now().await {
+            // The source is a standby that copies this table, which may take longer than the retry timeout.
+            Err(Fault::Permanent(error)) if Feed::is_off(&error) => {
+                self.turn = None;
+                tokio::time::sleep(LOG_INTERVAL).await;
+                self.backoff.note_progress();
+                return Err(Fault::Transient(
+                    "the source logs no changes of it yet".into(),
+                ));
+            }
+            position => position?,
         };
-        state.set(&self.quoted, saved)?;
-        Ok(position)
+        if let Some(lease) = lease.filter(|_| is_outdated) {
+            // Somebody may have written to the table while it waited for its turn.
+            lease.confirm().await?;
+            pair.check_writers(lease, "it must be copied again").await?;
+            self.truncate().await?;
+        }
+        let start = match (is_empty, context.settings.copies_rows) {
+            // A table that was created since would otherwise lack its first rows.
+            (true, _) => Start::Empty,
+            (false, true) => Start::Filled,
+            (false, false) => Start::Equal,
+        };
+        pair.begin(position, start)?;
+        pair.store(lease, None).await
     }
 
-    async fn follow(
-        &mut self,
-        definition: &Definition,
-        feed: &Feed<'_>,
-        to: &Source<'_>,
-        mut position: Position,
-    ) -> Result<(), Fault> {
-        let (context, from) = (self.context, feed.source);
-        let statements = Statements::new(context.to);
-        let writer = if to.takes_times {
-            Writer::Replay(Replay::new(from, to, &statements))
-        } else {
-            Writer::Replace(Box::new(
-                Replace::new(from, to, &statements, definition.unique_indexes()).await?,
-            ))
-        };
-        let slice = definition.cdc.ttl().map_or(Duration::MAX, |ttl| {
-            Duration::from_secs(ttl) / SLICES_PER_TTL
-        });
-        // The time that the feed must reach before the copy goes on, and the one at which it ends.
-        let (mut goal, mut end) = (None, None);
+    async fn truncate(&self) -> Result<(), Fault> {
+        let statement = format!("TRUNCATE {}", self.pair.quoted);
+        let refusal = |why| Fault::permanent(format!("the target refuses {statement}: {why}"));
+        (schema::execute(self.context.to, &statement).await?).map_err(refusal)?;
+        say(&format!("On the target: {statement}"));
+        Ok(())
+    }
+
+    async fn follow(&mut self, attempt: &Attempt<'_>) -> Result<(), Fault> {
+        let (context, pair, feed) = (self.context, self.pair, Pair::feed(attempt.from));
+        let mut position = pair.followed().expect("it has begun").position;
+        // The times that the feed must reach before the copy goes on, before the rows are exact, and before it ends.
+        let (mut goal, mut exact, mut end) = (None, None, None);
         let mut may_copy = self.turn.is_some();
         loop {
-            if may_copy && context.state.has_ranges_left(&self.quoted) {
-                self.must_settle = true;
-                rows::copy(from, to, context.state, context.settings.jobs, Some(slice)).await?;
-                (self.must_settle, goal) = (false, None);
+            if may_copy && !pair.is_copied() {
+                self.note_writing(true);
+                self.pace(|pace| pace.exact_at = None);
+                self.copy(attempt).await?;
+                self.note_writing(false);
+                goal = None;
             }
-            let is_copied = !context.state.has_ranges_left(&self.quoted);
+            let is_copied = pair.is_copied();
+            let is_exact = is_copied && pair.phase() != Some(Phase::Copying);
             if is_copied {
                 self.turn = None;
-                self.show(position.micros());
             }
             if !is_copied && goal.is_none() {
-                goal = Some(feed.now().await?.micros());
-            } else if is_copied && end.is_none() && context.is_finishing.get() {
+                goal = Some(feed.now().await?);
+            } else if is_copied && !is_exact && exact.is_none() {
+                let end = feed.end().await?;
+                exact = Some(self.pace(|pace| *pace.exact_at.get_or_insert(end)));
+                goal = Some(feed.now().await?);
+            }
+            if is_copied && end.is_none() && context.is_finishing.get() {
                 end = Some(feed.end().await?);
             }
-            let page = feed.page(&position).await?;
+            let page = match (&attempt.writer, &goal) {
+                (Writer::Ordered(_), None) => return Ok(()),
+                (Writer::Ordered(_), Some(goal)) if goal.place() > position.place() => {
+                    feed.page_until(&position, goal).await
+                }
+                (Writer::Ordered(_), Some(_)) if is_copied => return Ok(()),
+                _ => feed.page(&position).await,
+            };
+            let page = pair.admit(attempt.lease, page).await?;
             // A column that was dropped and added again looks the same in the feed.
-            if !definition.is_current(context.from).await? {
+            if !pair.definitions.is_current(context.from).await? {
                 return Err(Fault::Altered);
             }
-            self.apply(&writer, &page).await?;
+            let reaches = |time: Option<i64>| time.is_some_and(|time| page.reaches(time));
+            let (is_exact, has_ended) = (is_exact || reaches(exact), reaches(end));
+            let has_goal = reaches(goal.as_ref().map(|goal| goal.micros()));
+            position = page.position.clone();
+            self.apply(attempt, page, is_exact).await?;
             if is_copied {
                 self.backoff.note_progress();
-                // The position of an idle strongly consistent table stands still.
-                if page.changes.is_empty() && !from.takes_times {
-                    self.show(context.from.environment.wall_micros());
-                }
             }
-            if end.is_some_and(|end| page.reaches(end)) {
+            if has_ended && is_exact {
                 return Ok(());
             }
-            may_copy =
-                !is_copied && goal.is_some_and(|goal| page.reaches(goal)) && self.take_turn();
-            position = page.position;
+            may_copy = !is_copied && has_goal && self.take_turn();
         }
+    }
+
+    /// Copies for one slice of time, and meanwhile stores how far it is.
+    async fn copy(&self, attempt: &Attempt<'_>) -> Result<(), Fault> {
+        let (context, pair, has_ended) = (self.context, self.pair, Notify::new());
+        let ttl = pair.definition.cdc.ttl();
+        let slice = ttl.map_or(Duration::MAX, |ttl| {
+            Duration::from_secs(ttl) / SLICES_PER_TTL
+        });
+        // Without write times, a copied row would replace what somebody else has written.
+        if let Some(lease) = attempt.lease.filter(|_| !attempt.to.takes_times) {
+            pair.check_writers(lease, "its copy is not whole").await?;
+        }
+        let copying = async {
+            if let Writer::Ordered(table) = attempt.writer {
+                let exact = Source::exact(context.from, attempt.from.table.clone()).await?;
+                snapshot::copy(table, &exact, slice).await?;
+            } else {
+                let (state, jobs) = (context.state(), context.settings.jobs);
+                rows::copy(attempt.from, attempt.to, state, jobs, Some(slice)).await?;
+            }
+            has_ended.notify_one();
+            Ok::<_, Fault>(())
+        };
+        let storing = async {
+            loop {
+                let is_last = tokio::time::timeout(STORE_INTERVAL, has_ended.notified())
+                    .await
+                    .is_ok();
+                pair.store(attempt.lease, None).await?;
+                if is_last {
+                    return Ok(());
+                }
+            }
+        };
+        Box::pin(futures_util::future::try_join(copying, storing))
+            .await
+            .map(drop)
     }
 
     fn take_turn(&mut self) -> bool {
-        self.turn = self
-            .turn
-            .take()
-            .or_else(|| self.context.copying.try_lock().ok());
+        self.turn = (self.turn.take()).or_else(|| self.context.copying.try_lock().ok());
         // Waiting for another table is no failure.
         if self.turn.is_none() {
             self.backoff.note_progress();
@@ -379,36 +354,51 @@ impl<'a, 'k> Follower<'a, 'k> {
         self.turn.is_some()
     }
 
-    fn show(&self, current_at: i64) {
-        if let Some(shown) = self.context.current_at.borrow_mut().get_mut(&self.quoted) {
-            *shown = (*shown).max(Some(current_at));
+    /// With `is_exact`, the table is a copy of the source's once it has the page.
+    async fn apply(&self, attempt: &Attempt<'_>, page: Page, is_exact: bool) -> Result<(), Fault> {
+        let (context, pair) = (self.context, self.pair);
+        if let Writer::Ordered(table) = attempt.writer {
+            let mut pending = Pending::new(std::slice::from_ref(table), &self.partitions_max);
+            for part in merge::parts(0, page.changes) {
+                pending.push(vec![part]).await?;
+            }
+            pending.flush().await?;
+            pair.update(|followed| followed.position = page.position)?;
+            return pair.store(attempt.lease, None).await;
         }
-    }
-
-    async fn apply(&mut self, writer: &Writer<'_>, page: &Page) -> Result<(), Fault> {
-        let (context, mut changes) = (self.context, page.changes.as_slice());
-        self.must_settle = true;
-        let truncation = changes
-            .iter()
-            .rposition(|change| change.operation == Operation::Truncate);
+        let mut changes = page.changes.as_slice();
+        self.note_writing(true);
+        let truncation =
+            (changes.iter()).rposition(|change| change.operation == Operation::Truncate);
         if let Some(at) = truncation {
-            alter::execute(context.to, &format!("TRUNCATE {}", self.quoted)).await?;
+            self.truncate().await?;
             changes = changes.split_at(at + 1).1;
         }
         if !changes.is_empty() {
             let _permit = context.applying.acquire().await;
-            match writer {
+            if let Some(lease) = attempt.lease {
+                lease.confirm().await?;
+            }
+            match &attempt.writer {
                 Writer::Replay(replay) => replay.apply(changes).await?,
                 Writer::Replace(replace) => replace.apply(changes).await?,
+                Writer::Ordered(_) => unreachable!("it was applied above"),
             }
         }
-        self.must_settle = false;
-        context
-            .applied
-            .update(|count| count + page.changes.len() as u64);
-        self.update(|followed| followed.position = page.position.clone())?;
+        self.note_writing(false);
+        context.count_applied(page.changes.len());
+        pair.update(|followed| followed.position = page.position.clone())?;
         if truncation.is_some() {
-            context.state.save()?;
+            context.state().save()?;
+        }
+        // The position of an idle strongly consistent table stands still.
+        let is_idle = page.changes.is_empty() && !attempt.from.takes_times;
+        let now = is_idle.then(|| context.from.environment.wall_micros());
+        let current_at = is_exact.then(|| now.unwrap_or(page.position.micros()));
+        pair.store(attempt.lease, current_at).await?;
+        if let Some(current_at) = current_at {
+            pair.set_phase(Phase::Following).await?;
+            context.show(&pair.quoted, current_at);
         }
         Ok(())
     }
