@@ -28,6 +28,7 @@ pub(crate) mod schedule;
 mod schedule_keys;
 mod scheduled_sources;
 mod snapshots;
+mod standby;
 mod tasks;
 mod transfers;
 mod undo;

@@ -152,7 +152,7 @@ pub struct Writes {
 pub struct Wanted {
     /// By default the newest, or the best for `at`.
     pub backup: Option<BackupId>,
-    /// Whether the operator has named that backup, and so accepts a table that was being restored then.
+    /// Whether the operator has named that backup, and so accepts a table that was being restored or copied then.
     pub is_named: bool,
     /// A time in microseconds.
     pub at: Option<i64>,

@@ -264,10 +264,11 @@ fn judge(
     check.lagging.truncate(NAMED_MAX);
 }
 
-/// Whether a backup could save all tokens of a table now.
+/// Whether a backup could save all rows of a table now.
 pub(crate) fn can_be_saved(node: &Node, cluster: &ClusterState, table: &LaggingTable) -> bool {
     let down = node.service.down.load();
     let live = cluster.schema.table(&table.keyspace, &table.table);
+    let live = live.filter(|live| !live.is_being_copied());
     let map = live.and_then(|live| cluster.tablets.get(live.id));
     map.is_some_and(|map| {
         map.ranges().all(|(_, tablet)| {

@@ -195,6 +195,10 @@ impl Draft {
                 "a restore was still loading",
                 names(|table| table.restore.is_some()),
             ),
+            (
+                "a standby's follower was still copying",
+                names(|table| table.is_being_copied),
+            ),
         ];
         let found = findings.into_iter().filter(|(_, all)| !all.is_empty());
         let found = found.map(|(text, all)| format!("{text} {}", first_few(all, ", ")));

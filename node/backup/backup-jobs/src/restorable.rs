@@ -11,7 +11,7 @@ use node_cluster::ClusterState;
 use node_env::{Deadline, Stopwatch};
 use node_snapshot::{Catalog, Id, SavedTable};
 
-use crate::restorable_gaps::{BEING_RESTORED, TableSpan, add_timeline};
+use crate::restorable_gaps::{TableSpan, add_timeline, partial_tables};
 use crate::restore_bases::{BaseBackups, LastTime};
 use crate::restore_error::failure;
 use crate::restore_time::read_schema;
@@ -125,8 +125,8 @@ async fn checked_last_times(
             break found;
         }
     };
-    // Most tables have one of a few times, and the tables that are being restored are all that is kept of each schema.
-    let mut schemas = BTreeMap::<Option<i64>, Result<Vec<Id>, String>>::new();
+    // Most tables have one of a few times, and the partial tables are all that is kept of each schema.
+    let mut schemas = BTreeMap::<Option<i64>, Result<BTreeMap<Id, &str>, String>>::new();
     for (last, table) in found.iter_mut().zip(tables) {
         let Some((time, _)) = last.found else {
             continue;
@@ -134,14 +134,11 @@ async fn checked_last_times(
         let change = index.schema_change_at(time);
         if let Entry::Vacant(entry) = schemas.entry(change) {
             let schema = read_schema(backups, index, time).await?;
-            entry.insert(schema.map(|(catalog, _)| {
-                let marked = catalog.tables.iter().filter(|one| one.restore.is_some());
-                marked.map(|one| one.id).collect()
-            }));
+            entry.insert(schema.map(|(catalog, _)| partial_tables(&catalog)));
         }
         let reason = match schemas.get(&change) {
             Some(Err(why)) => why.clone(),
-            Some(Ok(marked)) if marked.contains(&table.id) => BEING_RESTORED.to_owned(),
+            Some(Ok(partial)) if let Some(&why) = partial.get(&table.id) => why.to_owned(),
             Some(Ok(_)) | None => continue,
         };
         (last.found, last.reason) = (None, Some(reason));

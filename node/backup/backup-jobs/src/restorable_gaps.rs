@@ -7,12 +7,13 @@ use node_backup_format::Backups;
 use node_backup_format::restore::Failure;
 use node_cluster::backups::RestoreGap;
 use node_env::{ColdFromIter as _, ColdSort as _, Deadline};
-use node_snapshot::{Id, SavedTable};
+use node_snapshot::{Catalog, Id, SavedTable};
 
 use crate::restore_bases::{BaseBackups, LOADED_ROWS};
 use crate::restore_time::read_schema;
 
-pub(crate) const BEING_RESTORED: &str = "a restore is loading its rows";
+const BEING_RESTORED: &str = "a restore is loading its rows";
+const BEING_COPIED: &str = "a standby's follower is copying its rows";
 const NOT_COVERED: &str = "no backup that can be read is followed by the writes of these times";
 const UNCHECKED: &str = "these times may be restorable, but the check ran out of time before it had read their backups and schemas";
 const SEVERAL: &str = "several gaps lie in these times; a restore of one of them says why";
@@ -37,6 +38,15 @@ pub(crate) struct TableSpan {
     excepted: Vec<(Times, String)>,
     /// The first time whose schema has the table, or cannot be read.
     exists_from: Option<i64>,
+}
+
+/// The tables of an archived schema that may have only a part of their rows, each with the reason.
+pub(crate) fn partial_tables(catalog: &Catalog) -> BTreeMap<Id, &'static str> {
+    BTreeMap::cold_from_iter(catalog.tables.iter().filter_map(|table| {
+        let restore = table.restore.map(|_| BEING_RESTORED);
+        let copy = table.is_being_copied.then_some(BEING_COPIED);
+        Some((table.id, restore.or(copy)?))
+    }))
 }
 
 /// The parts of some times that lie in none of `covered`.
@@ -73,7 +83,7 @@ impl TableSpan {
 
     /// Whether a result of [`Self::gaps_in`] has times that were to be restorable, and are known not to be.
     pub(crate) fn is_loss(&self, (_, until): Times, why: &str) -> bool {
-        let is_explained = [BEING_RESTORED, LOADED_ROWS, UNCHECKED]
+        let is_explained = [BEING_RESTORED, BEING_COPIED, LOADED_ROWS, UNCHECKED]
             .into_iter()
             .any(|text| why.starts_with(text));
         !is_explained && self.exists_from.is_some_and(|from| from < until)
@@ -166,15 +176,14 @@ pub(crate) async fn add_timeline(
         let from = since.max(first);
         match read_schema(backups, index, last).await? {
             Ok((catalog, _)) => {
-                let marked = catalog.tables.iter().filter(|one| one.restore.is_some());
-                let marked = Vec::from_iter(marked.map(|one| one.id));
+                let partial = partial_tables(&catalog);
                 let existing = BTreeSet::cold_from_iter(catalog.tables.iter().map(|one| one.id));
                 for (span, table) in spans.iter_mut().zip(tables) {
                     if existing.contains(&table.id) {
                         span.note_existence(since);
                     }
-                    if marked.contains(&table.id) {
-                        span.except((from, until), BEING_RESTORED);
+                    if let Some(why) = partial.get(&table.id) {
+                        span.except((from, until), why);
                     }
                 }
             }
@@ -278,11 +287,11 @@ mod tests {
     }
 
     #[test]
-    fn a_restore_or_the_creation_of_a_table_is_no_loss() {
+    fn a_restore_a_copy_or_the_creation_of_a_table_is_no_loss() {
         let mut span = TableSpan::default();
         span.note_existence(50);
         assert!(span.is_loss((40, 60), NOT_COVERED) && !span.is_loss((40, 50), NOT_COVERED));
-        for why in [BEING_RESTORED, LOADED_ROWS, UNCHECKED] {
+        for why in [BEING_RESTORED, BEING_COPIED, LOADED_ROWS, UNCHECKED] {
             assert!(!span.is_loss((60, 70), why));
         }
     }

@@ -304,9 +304,11 @@ async fn plan_base(
     let mut bases = BTreeMap::new();
     for table in chosen(&catalog, wanted) {
         let name = table.full_name();
-        if table.restore.is_some() && (wanted.at.is_some() || !wanted.is_named) {
+        if let Some(why) = table.why_partial()
+            && (wanted.at.is_some() || !wanted.is_named)
+        {
             return Err(Failure::Final(format!(
-                "{name} was being restored at the time of that state, and had only a part of its rows; \
+                "{name} was {why} at the time of that state, and may have had only a part of its rows; \
                  choose another time or backup with `restore --from LOCATION --at TIME|ID`, or leave it out with --except"
             )));
         }

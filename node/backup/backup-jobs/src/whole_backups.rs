@@ -21,8 +21,8 @@ async fn read_contents(backups: &Backups, id: BackupId) -> Result<Contents, Erro
     let faults = tables.iter().map(|table| {
         let fault = if !root.has_whole(table.id) {
             Some(format!("backup {id} has no replica of some of its tokens"))
-        } else if table.restore.is_some() {
-            Some(format!("it was being restored during backup {id}"))
+        } else if let Some(why) = table.why_partial() {
+            Some(format!("it was {why} during backup {id}"))
         } else if lost.lacking_quorum.contains(&table.id) {
             Some(lacks_quorum(id))
         } else {

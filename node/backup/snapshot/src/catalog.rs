@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cql_schema::{
-    Column, Internals, Keyspace, KeyspaceKind, Table, describe_index, describe_keyspace_only,
-    describe_table, describe_type_in, is_staging_name,
+    Column, Internals, Keyspace, KeyspaceKind, Standby, Table, describe_index,
+    describe_keyspace_only, describe_table, describe_type_in, is_staging_name,
 };
 use cql_types::{ComponentOrder, CqlType, Space, Token};
 use node_auth::describe_grants;
@@ -102,6 +102,12 @@ pub struct SavedTable {
     pub comment: String,
     /// While it is being restored.
     pub restore: Option<RestoreMarker>,
+    /// See [`Table::is_being_copied`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_being_copied: bool,
+    /// Whether it is a standby that refuses all writers but its follower. A restore creates an ordinary table.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_read_only: bool,
     /// The key comes first, in its order.
     pub columns: Vec<SavedColumn>,
     /// The names of the columns that were ever dropped.
@@ -508,6 +514,8 @@ impl SavedTable {
                 .collect(),
             comment: comment.to_owned(),
             restore,
+            is_being_copied: table.is_being_copied(),
+            is_read_only: table.standby().is_some_and(Standby::refuses_others),
             columns: table.columns().iter().map(saved_column).collect(),
             dropped: table
                 .dropped
@@ -531,6 +539,18 @@ impl SavedTable {
     #[must_use]
     pub fn full_name(&self) -> String {
         format!("{}.{}", self.keyspace, self.name)
+    }
+
+    /// Why it may have only a part of its rows, in words that follow "is" or "was".
+    #[must_use]
+    pub const fn why_partial(&self) -> Option<&'static str> {
+        if self.restore.is_some() {
+            Some("being restored")
+        } else if self.is_being_copied {
+            Some("being copied from its source")
+        } else {
+            None
+        }
     }
 
     /// Whether it is a counter table.

@@ -44,12 +44,9 @@ impl Manifest {
             && matches!(self.tag.split_once('-'), Some(("dropped" | "truncated", _)))
     }
 
-    /// In microseconds since the epoch.
-    pub(crate) fn expires_at(&self) -> Option<i64> {
-        (self.ttl > 0).then(|| {
-            self.created_at
-                .saturating_add(i64::from(self.ttl) * 1_000_000)
-        })
+    /// The end of its time to live if that begins at `start`. Both are in microseconds since the epoch.
+    pub(crate) fn expiry_from(&self, start: i64) -> Option<i64> {
+        (self.ttl > 0).then(|| start.saturating_add(i64::from(self.ttl) * 1_000_000))
     }
 }
 

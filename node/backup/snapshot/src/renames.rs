@@ -341,6 +341,8 @@ mod tests {
             create: format!("CREATE TABLE k.{name} (p int PRIMARY KEY)"),
             comment: String::new(),
             restore: None,
+            is_being_copied: false,
+            is_read_only: false,
             columns: [column("p", "partition_key", None)]
                 .into_iter()
                 .chain(cells)

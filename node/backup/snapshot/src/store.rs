@@ -9,6 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use backend::{Engine, Factory, OpenOptions};
+use cql_schema::StandbyState;
 use cql_types::{Space, TableId};
 use futures_util::future::LocalBoxFuture;
 use node_cluster::{ClusterState, ReplicationChange};
@@ -65,6 +66,8 @@ pub struct Snapshots {
     factories: Vec<Box<dyn Factory>>,
     /// It stands in for `sstable` on a simulated disk.
     simulated: OnceLock<Box<dyn Factory>>,
+    /// It is set by [`Self::run_expiry`], because the snapshots are opened before the cluster state is loaded.
+    states: OnceLock<Arc<Published<ClusterState>>>,
     scratch_count: AtomicU64,
     /// Held while a snapshot is taken on request, or cleared.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
@@ -107,6 +110,7 @@ impl Snapshots {
             engine,
             factories,
             simulated: OnceLock::new(),
+            states: OnceLock::new(),
             scratch_count: AtomicU64::new(0),
             changing: Arc::default(),
             journal: JournalFile::new(env, storage, SYNC_SNAPSHOT),
@@ -529,10 +533,26 @@ impl Snapshots {
         self: Arc<Self>,
         states: Arc<Published<ClusterState>>,
     ) -> LocalBoxFuture<'static, ()> {
-        Box::pin(self.expire_periodically(states))
+        self.states.get_or_init(|| states);
+        Box::pin(self.expire_periodically())
     }
 
-    async fn expire_periodically(self: Arc<Self>, states: Arc<Published<ClusterState>>) {
+    /// When the time to live of a snapshot begins, in microseconds since the epoch; `None` while it awaits a copy.
+    fn ttl_start(&self, manifest: &Manifest) -> Option<i64> {
+        match self.states.get() {
+            Some(states) if manifest.is_of_drop_or_truncate() => {
+                ttl_start_after_copies(manifest, &states.load())
+            }
+            Some(_) | None => Some(manifest.created_at),
+        }
+    }
+
+    /// In microseconds since the epoch.
+    pub(crate) fn expires_at(&self, manifest: &Manifest) -> Option<i64> {
+        manifest.expiry_from(self.ttl_start(manifest)?)
+    }
+
+    async fn expire_periodically(self: Arc<Self>) {
         let (mut changes, mut verified) = (self.kept.subscribe(), Stopwatch::start());
         loop {
             while self.manifests.lock().is_empty() {
@@ -556,15 +576,20 @@ impl Snapshots {
             // The clock of purges does not follow a jump.
             let (now, mut all, mut automatic) = (self.env.clock.purge_seconds().0, self.all(), 0);
             all.cold_sort_by_key(|one| std::cmp::Reverse(one.created_at));
-            all.retain(|one| !awaits_copy(one, &states.load()));
             for one in all {
+                let Some(start) = self.ttl_start(&one) else {
+                    continue;
+                };
                 automatic += usize::from(one.content == Content::Kept);
                 if one.content == Content::Kept && automatic > SNAPSHOTS_MAX {
                     tracing::warn!(
                         tag = one.tag,
                         "clearing an automatic snapshot early: {SNAPSHOTS_MAX} are newer"
                     );
-                } else if one.expires_at().is_none_or(|at| at / 1_000_000 >= now) {
+                } else if one
+                    .expiry_from(start)
+                    .is_none_or(|at| at / 1_000_000 >= now)
+                {
                     continue;
                 }
                 if let Err(error) = self.clear(Some(one.tag.clone()), Names::default()).await {
@@ -576,15 +601,23 @@ impl Snapshots {
     }
 }
 
-/// Whether a snapshot has the old rows of a standby's table whose new copy is not whole yet.
-fn awaits_copy(manifest: &Manifest, state: &ClusterState) -> bool {
-    let is_being_copied = |saved: &SavedTable| {
-        let table = state.schema.table_by_id(TableId(saved.id.uuid()));
-        let standby = table.filter(|table| table.is_being_copied());
-        let standby = standby.and_then(|table| table.standby());
-        standby.is_some_and(|standby| standby.since.0 <= manifest.created_at)
-    };
-    manifest.is_of_drop_or_truncate()
-        && manifest.catalog.tables.iter().any(is_being_copied)
-        && !injected_bug!(state.local.bugs, ExpireSnapshotDuringCopy)
+/// The old rows of a standby's table are its only whole ones until the new copy is whole. So their snapshot does not expire
+/// during the copy, and has its full time to live after a promotion or a stop has ended that.
+fn ttl_start_after_copies(manifest: &Manifest, state: &ClusterState) -> Option<i64> {
+    let mut start = manifest.created_at;
+    if injected_bug!(state.local.bugs, ExpireSnapshotDuringCopy) {
+        return Some(start);
+    }
+    let tables = manifest.catalog.tables.iter();
+    for standby in tables.filter_map(|saved| state.standby_of(TableId(saved.id.uuid()))) {
+        match standby.state {
+            StandbyState::Copying if standby.since.0 <= manifest.created_at => return None,
+            StandbyState::Copying | StandbyState::Following => {}
+            StandbyState::Promoted if standby.whole_until.is_some() => {}
+            StandbyState::Detached | StandbyState::Stopped | StandbyState::Promoted => {
+                start = start.max(standby.since.0);
+            }
+        }
+    }
+    Some(start)
 }

@@ -44,7 +44,7 @@ pub struct TableUsage {
     pub live: u64,
     /// In milliseconds since the epoch.
     pub created_at: i64,
-    /// The same, if it has a time to live.
+    /// The same, if it has a time to live that has begun.
     pub expires_at: Option<i64>,
     /// Where its files are; an automatic snapshot has none of its own.
     pub directory: Option<String>,
@@ -102,7 +102,7 @@ pub fn usage(snapshots: &Snapshots) -> Vec<TableUsage> {
                 total: table.disk_bytes.max(live),
                 live,
                 created_at: manifest.created_at / 1_000,
-                expires_at: manifest.expires_at().map(|at| at / 1_000),
+                expires_at: snapshots.expires_at(&manifest).map(|at| at / 1_000),
                 directory: directory.clone(),
             });
         }

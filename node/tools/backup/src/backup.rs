@@ -220,16 +220,13 @@ async fn begin(
         repository.clear_pending().await?;
     }
     (backup.catalog, backup.skipped) = taken?;
-    for table in backup
-        .catalog
-        .tables
-        .iter()
-        .filter(|table| table.restore.is_some())
-    {
-        cluster.warn(&format!(
-            "{} is being restored, and may lack rows",
-            table.full_name()
-        ));
+    for table in &backup.catalog.tables {
+        if let Some(why) = table.why_partial() {
+            cluster.warn(&format!(
+                "{} is {why}, and may lack rows",
+                table.full_name()
+            ));
+        }
     }
     repository.save_pending(&backup).await?;
     Ok(backup)

@@ -13,7 +13,7 @@ use node_snapshot::{
 
 use crate::arguments::{flag, option};
 use crate::cluster::Cluster;
-use crate::preflight::keyspaces;
+use crate::preflight::{check_writable, keyspaces};
 use crate::restore::{self, Confirm};
 use crate::row_scans::{RowScans, all_tokens};
 use crate::source::Source;
@@ -203,6 +203,7 @@ async fn check<'t>(
                 "{name} is a counter table, into which no row can be written back; restore it with --as or --replace, or leave it out with --except"
             ));
         }
+        check_writable(table)?;
         if table.restore.is_some() {
             return Err(format!(
                 "{name} is in an unfinished restore; finish or abandon that first, as `messina nodetool health` describes"

@@ -161,6 +161,7 @@ impl Plan {
             }
             return Ok(());
         };
+        check_writable(target)?;
         let other = other_restore(source, saved, target, consent)?;
         self.warnings.extend(other);
         ColumnMap::new(saved, target).map_err(|why| {
@@ -269,6 +270,18 @@ impl Plan {
         }
         Ok(())
     }
+}
+
+/// The nodes refuse such a table too, but only once the restore has begun.
+pub(crate) fn check_writable(target: &SavedTable) -> Result<(), String> {
+    if target.is_read_only {
+        return Err(format!(
+            "{} is a read-only standby, which only its follower writes to; restore its source, use another name with --as, \
+             or run `messina promote` first",
+            target.full_name()
+        ));
+    }
+    Ok(())
 }
 
 /// A warning if the table is in another restore, which this one ends.

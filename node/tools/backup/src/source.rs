@@ -55,7 +55,7 @@ pub(crate) struct Source {
     pub(crate) is_replacement: bool,
     pub(crate) catalog: Catalog,
     pub(crate) roles: Vec<String>,
-    /// A sentence for each table of which a snapshot has only some tablets, and for what a scheduled backup lacks.
+    /// A sentence for each table of which a snapshot has only some tablets, and for what a backup lacks.
     pub(crate) missing_tokens: Vec<String>,
     /// Whether it may lack rows, or writes at QUORUM or LOCAL_QUORUM, of the state that is asked for.
     pub(crate) is_partial: bool,
@@ -133,7 +133,14 @@ impl Source {
             selection,
             Origin::Backup(repository),
         )?;
+        let warnings = source.catalog.tables.iter().filter_map(|table| {
+            let (name, why) = (table.full_name(), table.why_partial()?);
+            Some(format!(
+                "Warning: {name} was {why} during the backup, and may lack rows"
+            ))
+        });
         Ok(Self {
+            missing_tokens: warnings.collect(),
             roles: backup.roles,
             expiry: expiry_from(time.as_microsecond()),
             ..source

@@ -1,5 +1,6 @@
 //! Which table a reader follows. That goes by its ID, because it may be renamed, and another table may take its name.
 
+use cql_schema::{STANDBY_POSITIONS, STANDBY_POSITIONS_COMMENT};
 use cql_types::Uuid;
 use scylla::value::CqlValue;
 
@@ -15,6 +16,7 @@ pub(super) struct Listed {
     pub(super) name: String,
     pub(super) has_cdc: bool,
     pub(super) is_restoring: bool,
+    pub(super) is_standby_positions: bool,
 }
 
 /// The tables of a keyspace.
@@ -28,6 +30,8 @@ impl Tables {
         let tables = rows.into_iter().filter_map(|(name, id, comment, all)| {
             Some(Listed {
                 id: Uuid::from_bytes(id.as_uuid()?.into_bytes()),
+                is_standby_positions: name == STANDBY_POSITIONS
+                    && comment.as_deref() == Some(STANDBY_POSITIONS_COMMENT),
                 name,
                 has_cdc: all.is_some_and(|all| all.contains_key("cdc")),
                 is_restoring: comment.is_some_and(|text| text.ends_with(RESTORING)),

@@ -54,9 +54,10 @@ async fn list_patiently(context: &Context<'_>) -> Result<Tables, Error> {
     }
 }
 
-/// Whether the cluster has made a table for itself, as a CDC log or for a restore.
+/// Whether the cluster has made a table for itself, as a CDC log, for a restore or for a standby.
 fn is_internal(table: &Listed) -> bool {
     table.name.starts_with("messina-staging-")
+        || table.is_standby_positions
         || !table.has_cdc && table.name.ends_with("_scylla_cdc_log")
 }
 

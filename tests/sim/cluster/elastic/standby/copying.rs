@@ -10,7 +10,7 @@ use super::super::super::Member;
 use super::super::super::view_check::await_builds;
 use super::super::injected_bugs::assert_needed;
 use super::super::{Cluster, SECOND, TABLE};
-use super::{FOLLOWER, INSERT, PROMOTE, STRONG, read_only, session};
+use super::{FOLLOWER, INSERT, PROMOTE, STRONG, read_only, session, standby};
 use crate::machine::run;
 
 const VIEW: &str = "CREATE MATERIALIZED VIEW k.by_v AS SELECT * FROM k.t \
@@ -140,5 +140,35 @@ fn the_old_rows_are_kept_until_the_new_copy_is_whole(#[case] bug: InjectedBug) {
         sleep(100 * SECOND).await;
         assert_eq!(tags(), Vec::<String>::new());
         is_kept
+    });
+}
+
+#[rstest]
+fn the_old_rows_get_their_full_time_after_an_unfinished_copy(
+    #[values("promoted", "stopped", "detached")] state: &str,
+) {
+    run(1, async {
+        let cluster = Cluster::new(1, 1, TABLE).await;
+        let member = cluster.node(1);
+        configure(member, |config| {
+            config.options.auto_snapshot = true;
+            config.options.auto_snapshot_ttl = Ttl(60);
+        });
+        let expiries = || {
+            let listed = node_snapshot::usage(&member.node.shared.snapshots);
+            Vec::from_iter(listed.into_iter().map(|one| one.expires_at))
+        };
+        member.run(One, INSERT).await;
+        member.run(One, &read_only("copying")).await;
+        let mut follower = session(member, FOLLOWER).await;
+        follower.query("TRUNCATE k.t").await.unwrap();
+        sleep(100 * SECOND).await;
+        assert_eq!(expiries(), [None]);
+        let end = format!("ALTER TABLE k.t WITH standby = {{'state': '{state}'}}");
+        member.run(One, &end).await;
+        sleep(30 * SECOND).await;
+        assert_eq!(expiries(), [Some(standby(member).since.0 / 1_000 + 60_000)]);
+        sleep(100 * SECOND).await;
+        assert_eq!(expiries(), []);
     });
 }
