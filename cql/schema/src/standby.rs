@@ -29,7 +29,7 @@ pub struct Standby {
     pub is_read_only: bool,
     /// Milliseconds by the source's clock up to which a promoted table has all changes.
     pub whole_until: Option<i64>,
-    /// Who has stopped the table, and when.
+    /// Who has stopped the table, or why it must be copied again, and when.
     pub cause: Option<String>,
 }
 
@@ -112,7 +112,7 @@ impl Standby {
     /// Whether the TTL column must delete nothing. The follower brings the deletions of the source, and may yet bring a renewal.
     #[must_use]
     pub const fn suspends_expiry(&self) -> bool {
-        matches!(self.state, StandbyState::Copying) || self.is_followed() && self.is_read_only
+        matches!(self.state, StandbyState::Copying) || self.refuses_others()
     }
 
     /// The text for [`Standby::cause`].

@@ -47,6 +47,11 @@ pub enum PositionError {
     /// The table has no active log.
     #[error("CDC is not enabled for the table; use ALTER TABLE ... WITH cdc = {{'enabled': true}}")]
     Disabled,
+    /// The log of a standby's table is inactive during its copy. Followers know both errors by their first words.
+    #[error(
+        "CDC is not enabled for the table while a follower copies it to this standby; begin with a snapshot after the copy, and see `messina nodetool health`"
+    )]
+    BeingCopied,
     /// Some writes after it were not captured.
     #[error(
         "The position is followed by a gap, because CDC was disabled, its 'delta' was changed or rows were restored since; begin again with a snapshot"
@@ -67,6 +72,18 @@ pub enum PositionError {
         "The position is in the future, so changes may have been skipped; correct the clocks of the nodes, and begin again with a snapshot"
     )]
     InFuture,
+}
+
+impl PositionError {
+    /// Why a table has no active log.
+    #[must_use]
+    pub fn without_log(base: &Table) -> Self {
+        if base.options.cdc.enabled && base.is_being_copied() {
+            Self::BeingCopied
+        } else {
+            Self::Disabled
+        }
+    }
 }
 
 /// The place after which the log of a table has all that was captured.
@@ -103,7 +120,9 @@ impl FeedPosition {
         streams: &RangeInclusive<CdcStream>,
         now: WriteTime,
     ) -> Result<(), PositionError> {
-        let log = base.active_cdc_log().ok_or(PositionError::Disabled)?;
+        let log = base
+            .active_cdc_log()
+            .ok_or_else(|| PositionError::without_log(base))?;
         if self.table != base.id {
             Err(PositionError::OtherTable)
         } else if self.generation != log.generation {

@@ -39,7 +39,7 @@ pub(super) fn table(select: &Select, scope: &Scope<'_>) -> Result<Arc<Table>, Pl
         None if base.view.is_some() => Err(has_no_feed("a materialized view").help(use_base())),
         None if base.is_counter() => Err(has_no_feed("a counter table")),
         None if keyspace.kind != KeyspaceKind::User => Err(has_no_feed("a system table")),
-        None => Err(invalid(PositionError::Disabled.to_string())),
+        None => Err(invalid(PositionError::without_log(base).to_string())),
     }
 }
 

@@ -49,7 +49,7 @@ pub(super) fn alter(
     check_not_log(table, "alter")?;
     let mut parts = table.to_parts();
     let warnings = act(&alter.action, &mut parts, table, &keyspace, transaction)?;
-    standby::stop_for_restore(&mut parts, transaction)?;
+    standby::stop_for_others(&mut parts, table, transaction)?;
     if unchanged(&parts, table) {
         return Ok(Delta {
             warnings,
@@ -144,12 +144,7 @@ fn act(
             }
         }
         AlterTableAction::With { properties } => {
-            warnings = with(
-                parts,
-                table,
-                properties,
-                transaction.proposer.supports_table_options(),
-            )?;
+            warnings = with(parts, table, properties, transaction)?;
             if TransactionalMode::set_by(properties).is_some() {
                 warnings.extend(set_mode(parts, table, keyspace)?);
             }
@@ -365,7 +360,7 @@ fn with(
     parts: &mut TableParts,
     table: &Table,
     properties: &[(String, PropertyValue)],
-    supports_table_options: bool,
+    transaction: &Transaction<'_>,
 ) -> Result<Vec<String>, SchemaError> {
     if properties.is_empty() {
         return Err(SchemaError::invalid(
@@ -374,13 +369,15 @@ fn with(
     }
     let mut options = Reader::all(properties)?.into_iter();
     if let Some(option) = options.find(|option| option.name == Standby::NAME) {
-        parts.dependents.standby = Some(Arc::new(standby::read_option(option, table)?));
+        let new = standby::read_option(option, table, transaction.proposer.follower())?;
+        parts.dependents.standby = Some(Arc::new(new));
     }
     let others = properties.iter().filter(|(name, _)| name != Standby::NAME);
     let others = Vec::from_iter(others.cloned());
     if others.is_empty() {
         return Ok(Vec::new());
     }
+    let supports_table_options = transaction.proposer.supports_table_options();
     let altered = table.options.with(&others, supports_table_options)?;
     if altered.id.is_some() {
         return Err(SchemaError::config("Cannot alter the id of a table").at("id"));

@@ -26,6 +26,11 @@ pub trait Proposer {
         false
     }
 
+    /// The ID of the follower, if one sends the statement.
+    fn follower(&self) -> Option<Uuid> {
+        None
+    }
+
     /// Whether the statement is the step of a restore that marks its table.
     fn begins_restore(&self) -> bool {
         false

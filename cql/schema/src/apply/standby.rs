@@ -15,7 +15,7 @@ use crate::options::{Reader, TabletOptions, TransactionalMode};
 use crate::standby::{STANDBY_POSITIONS, STANDBY_POSITIONS_COMMENT, Standby, StandbyState};
 use crate::table::{Table, TableParts};
 
-const KEYS: [&str; 8] = [
+const KEYS: [&str; 11] = [
     "state",
     "follower",
     "source",
@@ -24,6 +24,9 @@ const KEYS: [&str; 8] = [
     "whole_until",
     "cause",
     "demote",
+    "from",
+    "replaces",
+    "noted",
 ];
 
 /// Every node keeps the values in memory.
@@ -41,8 +44,73 @@ const POSITION_COLUMNS: [(&str, &str); 9] = [
     ("written", "map<bigint, bigint>"),
 ];
 
-/// The standby state that the option gives a table. [`stamp`] sets its times.
-pub(super) fn read_option(option: Reader<'_>, table: &Table) -> Result<Standby, SchemaError> {
+/// What a change of the standby state depends on.
+struct Conditions {
+    /// The ID of the follower, if one sends it.
+    sender: Option<Uuid>,
+    from: Option<StandbyState>,
+    replaces: Option<Uuid>,
+    is_noted: bool,
+    demotes: bool,
+}
+
+impl Conditions {
+    /// The cause of a new copy, if the sender may not have seen it.
+    fn unnoted<'s>(&self, old: Option<&'s Standby>) -> Option<&'s String> {
+        let is_bound = self.sender.is_some() && !self.is_noted && !self.demotes;
+        old?.cause.as_ref().filter(|_| is_bound)
+    }
+
+    fn check(&self, table: &Table, new: &Standby) -> Result<(), SchemaError> {
+        if self.demotes {
+            return Ok(());
+        }
+        let (Table { keyspace, name, .. }, old) = (table, table.standby());
+        let shut_out = |why: String| {
+            SchemaError::invalid(format!("The follower is shut out: {keyspace}.{name} {why}"))
+        };
+        if let Some(old) = old {
+            let is_ended = old.state == StandbyState::Promoted
+                || old.state == StandbyState::Stopped && self.sender.is_some();
+            if is_ended && ![old.state, StandbyState::Promoted].contains(&new.state) {
+                let error = shut_out(format!("is {}", old.state));
+                return Err(error.help("to make it a standby again, add 'demote': 'true'"));
+            }
+            let is_own = self.sender.is_none_or(|id| id == old.follower);
+            if !is_own && self.replaces != Some(old.follower) {
+                return Err(shut_out(format!("has the follower {}", old.follower)));
+            }
+            // A statement that has timed out may be repeated.
+            if is_own && old == new {
+                return Ok(());
+            }
+        }
+        let cause = self.unnoted(old);
+        let state = old.map(|old| old.state);
+        let why = match (self.from, cause) {
+            (Some(from), _) if Some(from) != state => {
+                let state = state.map_or("no standby", StandbyState::name);
+                format!("is {state}, and not {from}")
+            }
+            (_, Some(cause)) if new.state == StandbyState::Following => {
+                format!("must be copied again ({cause})")
+            }
+            _ => return Ok(()),
+        };
+        let help = "read its state in system.messina_standby_tables again";
+        Err(match self.sender {
+            Some(_) => shut_out(why).help(help),
+            None => SchemaError::invalid(format!("{keyspace}.{name} {why}")).help(help),
+        })
+    }
+}
+
+/// The standby state that the option gives a table, if this follower or somebody else sends it. [`stamp`] sets its times.
+pub(super) fn read_option(
+    option: Reader<'_>,
+    table: &Table,
+    sender: Option<Uuid>,
+) -> Result<Standby, SchemaError> {
     let map = option.map()?;
     if let Some(key) = map.keys().find(|key| !KEYS.contains(&key.as_str())) {
         let error = option.config(format!("Unknown key '{key}' in the option standby"));
@@ -68,25 +136,22 @@ pub(super) fn read_option(option: Reader<'_>, table: &Table) -> Result<Standby, 
         let id = given.unwrap_or(kept).filter(|id| !id.is_nil());
         id.ok_or_else(|| invalid(key, "a UUID other than the nil one"))
     };
-    let states = "'copying', 'following', 'detached', 'stopped' or 'promoted'";
-    let state = map
-        .get("state")
-        .and_then(|name| StandbyState::from_name(name));
-    let state = state.ok_or_else(|| invalid("state", states))?;
-    let (old, demotes) = (table.standby(), flag("demote")? == Some(true));
-    match old {
-        Some(old) if old.state == StandbyState::Promoted && state != old.state && !demotes => {
-            return Err(SchemaError::invalid(format!(
-                "The follower is shut out: {}.{} is promoted",
-                table.keyspace, table.name
-            ))
-            .help("to make it a standby again, add 'demote': 'true'"));
-        }
-        // Several nodes may stop a table at once, and the first cause counts.
-        Some(old) if state == StandbyState::Stopped && !old.is_followed() && !demotes => {
-            return Ok(old.clone());
-        }
-        Some(_) | None => {}
+    let state_at = |key: &str| {
+        let states = "'copying', 'following', 'detached', 'stopped' or 'promoted'";
+        let state = map.get(key).and_then(|name| StandbyState::from_name(name));
+        state.ok_or_else(|| invalid(key, states))
+    };
+    let (old, state) = (table.standby(), state_at("state")?);
+    let given = |key: &'static str| map.contains_key(key).then_some(key);
+    let conditions = Conditions {
+        sender,
+        from: given("from").map(state_at).transpose()?,
+        replaces: given("replaces").map(|key| id(key, None)).transpose()?,
+        is_noted: flag("noted")? == Some(true),
+        demotes: flag("demote")? == Some(true),
+    };
+    if conditions.replaces.is_some() && conditions.from.is_none() {
+        return Err(invalid("from", "given with 'replaces'"));
     }
     let kept = old.filter(|_| !matches!(state, StandbyState::Copying | StandbyState::Following));
     let whole_until = match map.get("whole_until").map(|text| text.parse()) {
@@ -94,11 +159,17 @@ pub(super) fn read_option(option: Reader<'_>, table: &Table) -> Result<Standby, 
         Some(Ok(micros)) if state == StandbyState::Promoted => Some(WriteTime(micros).millis()),
         Some(_) => return Err(invalid("whole_until", "microseconds, with 'promoted'")),
     };
-    if map.contains_key("cause") && state != StandbyState::Stopped {
-        return Err(invalid("cause", "left out, unless the state is 'stopped'"));
-    }
+    let cause = match (state, map.get("cause")) {
+        (StandbyState::Stopped, Some(cause)) => Some(cause),
+        (StandbyState::Copying, cause) => conditions.unnoted(old).or(cause),
+        (_, None) => kept.and_then(|old| old.cause.as_ref()),
+        (_, Some(_)) => {
+            let expected = "left out, unless the state is 'copying' or 'stopped'";
+            return Err(invalid("cause", expected));
+        }
+    };
     let source = map.get("source").or(kept.map(|old| &old.source));
-    Ok(Standby {
+    let new = Standby {
         state,
         since: old.map_or(WriteTime(0), |old| old.since),
         fenced_at: old.map_or(WriteTime(0), |old| old.fenced_at),
@@ -107,24 +178,44 @@ pub(super) fn read_option(option: Reader<'_>, table: &Table) -> Result<Standby, 
         source_table: id("source_table", kept.map(|old| old.source_table))?,
         is_read_only: flag("read_only")?.unwrap_or(kept.is_some_and(|old| old.is_read_only)),
         whole_until,
-        cause: (map.get("cause").cloned()).or_else(|| kept?.cause.clone()),
-    })
+        cause: cause.cloned(),
+    };
+    conditions.check(table, &new)?;
+    // Several nodes may stop a table at once, and the first cause counts.
+    let is_late = state == StandbyState::Stopped && !conditions.demotes;
+    let first = old.filter(|old| is_late && !old.is_followed());
+    Ok(first.cloned().unwrap_or(new))
 }
 
-/// A restore is another writer: it is refused, or it stops the table.
-pub(super) fn stop_for_restore(
+/// Whether a change drops a column.
+fn drops_column(parts: &TableParts, before: &Table) -> bool {
+    parts.columns.len() < before.columns().len()
+}
+
+/// A restore is another writer, and so is somebody else who drops a column: each is refused, or stops the table.
+pub(super) fn stop_for_others(
     parts: &mut TableParts,
+    before: &Table,
     transaction: &Transaction<'_>,
 ) -> Result<(), SchemaError> {
-    let begins_restore = transaction.proposer.begins_restore();
-    let Some(standby) = (parts.dependents.standby.as_mut()).filter(|_| begins_restore) else {
+    let (Some(old), proposer) = (before.standby(), &transaction.proposer) else {
         return Ok(());
     };
-    standby.check_writer((&parts.keyspace, &parts.name), None)?;
-    if standby.is_followed() {
-        let (standby, now) = (Arc::make_mut(standby), transaction.proposer.write_time());
-        standby.state = StandbyState::Stopped;
-        standby.cause = Some(Standby::cause_of("a restore has begun", now));
+    let what = if proposer.begins_restore() {
+        old.check_writer((&parts.keyspace, &parts.name), None)?;
+        "a restore has begun"
+    } else if proposer.follower().is_none() && drops_column(parts, before) {
+        // Group 0 refuses it for a read-only table.
+        "somebody else has dropped a column"
+    } else {
+        return Ok(());
+    };
+    if old.notes_others() {
+        parts.dependents.standby = Some(Arc::new(Standby {
+            state: StandbyState::Stopped,
+            cause: Some(Standby::cause_of(what, proposer.write_time())),
+            ..old.clone()
+        }));
     }
     Ok(())
 }
@@ -132,6 +223,7 @@ pub(super) fn stop_for_restore(
 /// Gives a standby state that has changed the time of its table's new version.
 pub(super) fn stamp(parts: &mut TableParts, before: &Table, transaction: &Transaction<'_>) {
     let (old, proposer) = (before.standby(), &transaction.proposer);
+    let has_open_position = proposer.begins_restore() || drops_column(parts, before);
     let Some(new) = (parts.dependents.standby.as_mut()).filter(|new| old != Some(&***new)) else {
         return;
     };
@@ -143,7 +235,7 @@ pub(super) fn stamp(parts: &mut TableParts, before: &Table, transaction: &Transa
     // The writes that stop a table must not fail for that. They have closed its position, which holds the follower off.
     let is_stopped_by_writes = new.state == StandbyState::Stopped
         && old.is_some_and(Standby::notes_others)
-        && !proposer.begins_restore();
+        && !has_open_position;
     let has_limits = old.is_some_and(Standby::is_followed) || new.is_followed();
     if (has_limits || new.refuses_others()) && !is_stopped_by_writes {
         new.fenced_at = now;

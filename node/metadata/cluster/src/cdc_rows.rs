@@ -55,11 +55,17 @@ pub fn cdc_generation_rows(table: &Table, version: Uuid, at: WriteTime) -> Chang
     if table.active_cdc_log().is_none() {
         return Change::new();
     }
-    let mut rows = logs::set_generation(&key(&table.keyspace, &table.name), at.0, at);
+    let rows = logs::set_generation(&key(&table.keyspace, &table.name), at.0, at);
+    rows.and(version_rows(table, version, at))
+}
+
+/// Gives a table and its log a new version, so that nodes load them again.
+pub(crate) fn version_rows(table: &Table, version: Uuid, at: WriteTime) -> Change<Group0> {
+    let (mut rows, log) = (Change::new(), table.dependents.cdc_log);
     let key = scylla_tables::Key {
         keyspace_name: table.keyspace.to_string(),
     };
-    for suffix in ["", LOG_SUFFIX] {
+    for suffix in std::iter::once("").chain(log.map(|_| LOG_SUFFIX)) {
         let table_name = format!("{}{suffix}", table.name);
         rows.add(scylla_tables::set_version(
             &key,

@@ -1,7 +1,9 @@
 //! The standby state of a table: who may write, and what a change of it does to the writes in flight.
 
 mod copying;
+mod limits;
 mod other_writers;
+mod takeover;
 
 use cql_protocol::{
     BatchKind, ErrorCode, OutgoingBatch, OutgoingBatchStatement, OutgoingParameters,
@@ -161,7 +163,8 @@ fn a_follower_is_shut_out_by_its_successor_and_by_a_promotion(
         first.query(&read_only("following")).await.unwrap();
         first.query(INSERT).await.unwrap();
         first.query("ALTER TABLE k.t ADD u int").await.unwrap();
-        let takeover = set_standby("t", "following", SUCCESSOR, "");
+        let replacing = format!(", 'replaces': '{FOLLOWER}', 'from': 'following'");
+        let takeover = set_standby("t", "following", SUCCESSOR, &replacing);
         second.query(&takeover).await.unwrap();
         let is_replaced = is_refused(first.query(statement).await, SHUT_OUT);
         second.query("TRUNCATE k.t").await.unwrap();
@@ -216,6 +219,8 @@ fn only_a_role_with_alter_is_a_follower_and_has_the_positions() {
             let cells = ann.query(public).await.unwrap().cells();
             assert!(cells.len() == 1 && cells[0][0].is_some(), "{public}");
         }
+        let restores = "SELECT restore_id FROM system.messina_restores";
+        ann.query(restores).await.unwrap();
         bob.query(INSERT).await.unwrap();
         is_refused(ann.query(INSERT).await, SHUT_OUT)
     });
@@ -306,6 +311,55 @@ fn a_restore_is_refused_by_a_read_only_standby_and_stops_another() {
 }
 
 #[test]
+fn only_its_follower_drops_or_renames_parts_of_a_read_only_standby() {
+    run(1, async {
+        let cluster = Cluster::new(1, 1, STRONG).await;
+        let member = cluster.node(1);
+        for statement in [
+            "CREATE UNIQUE INDEX one ON k.t (v)",
+            &read_only("following"),
+            "ALTER TABLE k.t ADD w int",
+            "CREATE INDEX other ON k.t (w)",
+            "DROP INDEX k.other",
+        ] {
+            member.run(One, statement).await;
+        }
+        let (before, mut follower) = (standby(member), session(member, FOLLOWER).await);
+        for statement in [
+            "DROP INDEX k.one",
+            "ALTER TABLE k.t DROP w",
+            "ALTER TABLE k.t RENAME p TO q",
+            "ALTER TABLE k.t RENAME TO u",
+        ] {
+            assert_eq!(standby(member), before);
+            let refused = member.request(One, statement).await;
+            assert!(is_refused(refused, "is a read-only standby"), "{statement}");
+            follower.query(statement).await.unwrap();
+        }
+        member.run(One, "DROP TABLE k.u").await;
+        assert!(!has_positions(member));
+    });
+}
+
+#[test]
+fn somebody_else_who_drops_a_column_stops_the_table() {
+    run(1, async {
+        let cluster = Cluster::new(1, 1, TABLE).await;
+        let member = cluster.node(1);
+        member.run(One, &writable("t")).await;
+        member.run(One, "ALTER TABLE k.t ADD w int").await;
+        let (before, mut follower) = (standby(member), session(member, FOLLOWER).await);
+        follower.query("ALTER TABLE k.t DROP w").await.unwrap();
+        assert_eq!(standby(member), before);
+        member.run(One, "ALTER TABLE k.t DROP v").await;
+        let after = standby(member);
+        assert_eq!(after.state, StandbyState::Stopped);
+        assert!(after.fenced_at > before.fenced_at && !has_positions(member));
+        assert!(after.cause.unwrap().contains("has dropped a column"));
+    });
+}
+
+#[test]
 fn the_positions_come_and_go_with_the_followed_tables() {
     run(1, async {
         let mut cluster = Cluster::new(1, 1, TABLE).await;
@@ -366,6 +420,8 @@ fn an_invalid_option_names_its_key() {
         for (statement, key) in [
             (PROMOTE.to_owned(), "'follower'"),
             (read_only("leading"), "'state'"),
+            (writable("t").replace('}', ", 'cause': 'x'}"), "'cause'"),
+            (writable("t").replace('}', ", 'from': 'x'}"), "'from'"),
             (set_standby("t", "copying", "me", ""), "'follower'"),
             (
                 writable("t").replace('}', ", 'read_only': 'maybe'}"),

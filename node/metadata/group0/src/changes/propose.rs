@@ -82,6 +82,7 @@ struct Ids<'a> {
     state_id: Uuid,
     rng: &'a mut SeededRng,
     supports_table_options: bool,
+    follower: Option<Uuid>,
     marking: Marking<'a>,
 }
 
@@ -103,6 +104,10 @@ impl Proposer for Ids<'_> {
 
     fn write_time(&self) -> WriteTime {
         self.requested_at
+    }
+
+    fn follower(&self) -> Option<Uuid> {
+        self.follower
     }
 
     fn begins_restore(&self) -> bool {
@@ -260,6 +265,7 @@ fn conversion_draft(
         state_id,
         rng,
         supports_table_options: false,
+        follower: None,
         marking: Marking::none(state),
     };
     let (rows, delta) = conversion_rows(step, state, state_id, &mut ids)?;
@@ -316,6 +322,7 @@ pub(super) fn propose_statement(
         state_id,
         rng,
         supports_table_options: false,
+        follower: None,
         marking,
     };
     let limits = PlacementLimits {
@@ -582,6 +589,7 @@ pub fn preview_schema_change(
         state_id: state.schema.version(),
         rng: &mut SeededRng::new(0),
         supports_table_options: false,
+        follower: None,
         marking: Marking::none(state),
     };
     Ok(apply(change, &state.schema, &mut ids)?)
@@ -595,6 +603,7 @@ fn checked_delta(
 ) -> Result<Delta, Group0Error> {
     let state = ids.state;
     ids.supports_table_options = author.supports_table_options;
+    ids.follower = author.follower;
     let mut delta = apply(&inject_stale_view(change, state), &state.schema, ids)?;
     let mut warnings = std::mem::take(&mut delta.warnings);
     GuardrailCheck {

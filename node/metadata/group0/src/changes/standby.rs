@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use cql_schema::{Change as Statement, Delta, Diff, SchemaError, Standby, StandbyState, Table};
+use cql_schema::{
+    AlterTableAction, Change as Statement, Delta, Diff, SchemaError, Standby, StandbyState, Table,
+};
 use cql_types::{TableId, Uuid};
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::injected_bug;
@@ -15,7 +17,43 @@ fn sets_standby(statement: &Statement) -> bool {
     options.any(|(name, _)| name == Standby::NAME)
 }
 
-/// Rejects a statement of a follower that is shut out, and a standby state that the cluster or the table cannot have now.
+/// What a statement does to a table that only its follower may do, if the table is read-only.
+fn reserved_action(statement: &Statement, before: &Table, after: &Table) -> Option<&'static str> {
+    let unique = |table: &Table| table.indexes().iter().filter(|one| one.is_unique()).count();
+    if let Statement::DropIndex(drop) = statement {
+        // The node drops an index whose first build has failed.
+        let is_reserved = drop.failed_build.is_none() && unique(after) < unique(before);
+        return is_reserved.then_some("drop a unique index of");
+    }
+    let Statement::AlterTable(alter) = statement else {
+        return None;
+    };
+    match alter.action {
+        AlterTableAction::Drop { .. } => Some("drop a column of"),
+        AlterTableAction::Rename { .. } => Some("rename a column of"),
+        AlterTableAction::RenameTo { .. } => Some("rename"),
+        _ => None,
+    }
+}
+
+/// Rejects a statement of somebody else after which a read-only standby would not be a copy of its source.
+fn check_other(statement: &Statement, delta: &Delta) -> Result<(), SchemaError> {
+    for diff in &delta.tables {
+        if let Diff::Updated { before, after } = diff
+            && before.standby().is_some_and(Standby::refuses_others)
+            && let Some(action) = reserved_action(statement, before, after)
+        {
+            return Err(SchemaError::invalid(format!(
+                "Cannot {action} {}.{}, which is a read-only standby",
+                before.keyspace, before.name
+            ))
+            .help("change its source, or run `messina promote`"));
+        }
+    }
+    Ok(())
+}
+
+/// Rejects a statement that its sender may not make on a standby, and a standby state that the cluster or the table cannot have now.
 pub(super) fn check_standbys(
     statement: &Statement,
     follower: Option<Uuid>,
@@ -35,12 +73,15 @@ pub(super) fn check_standbys(
                 return Err(SchemaError::invalid(why).help(help).into());
             }
         }
-        // This is how a follower takes a table over.
+        // The option has its own rules, by which a follower can take a table over.
         if statement.altered_options().len() == 1 {
             return Ok(());
         }
     }
-    if follower.is_none() || injected_bug!(state.local.bugs, AdmitAnyFollower) {
+    if follower.is_none() {
+        return Ok(check_other(statement, delta)?);
+    }
+    if injected_bug!(state.local.bugs, AdmitAnyFollower) {
         return Ok(());
     }
     for table in delta.tables.iter().filter_map(Diff::before) {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cql_types::{TableId, Token, Uuid, WriteTime};
 use node_cluster::{
     ClusterState, Merged, RaftGroup, RepairTimes, Tablet, TabletMap, TabletReplica, Transition,
-    cdc_generation_rows, topology_key,
+    cdc_generation_rows, standby_loss_rows, topology_key,
 };
 use node_env::injected_bug;
 use node_topology::{
@@ -54,6 +54,8 @@ pub(crate) struct TabletRows<'s> {
     holds: NewHolds,
     /// The tables that go on without some of their acknowledged writes.
     lossy: BTreeSet<TableId>,
+    /// The followed tables that must be copied again for that.
+    outdated: BTreeSet<TableId>,
 }
 
 /// Changes that are merged at the end: merging thousands one by one would take quadratic time.
@@ -90,6 +92,7 @@ impl<'s> TabletRows<'s> {
             versions: 1,
             holds: NewHolds::default(),
             lossy: BTreeSet::new(),
+            outdated: BTreeSet::new(),
         }
     }
 
@@ -136,15 +139,25 @@ impl<'s> TabletRows<'s> {
         fits && self.changed.insert((table, tablet.last_token))
     }
 
-    /// Ends all feed positions of a table, one of whose tablets may go on without acknowledged writes.
+    /// One tablet of a table may go on without acknowledged writes. That ends all its feed positions, and a standby needs a new copy.
     fn note_loss(&mut self, id: TableId) {
-        let table = self.state.schema.table_by_id(id);
-        if let Some(table) = table.filter(|table| table.active_cdc_log().is_some())
-            && self.lossy.insert(id)
-        {
+        let (schema, version, at) = (&self.state.schema, self.state_id, self.at);
+        let Some(table) = schema.table_by_id(id).filter(|_| self.lossy.insert(id)) else {
+            return;
+        };
+        if table.active_cdc_log().is_some() {
             self.bytes_left = self.bytes_left.saturating_sub(TRANSITION_BYTES);
-            self.rows
-                .add(cdc_generation_rows(table, self.state_id, self.at));
+            self.rows.add(cdc_generation_rows(table, version, at));
+        }
+        // The positions say what each table of their keyspace has, and who else has written to it.
+        let keyspace = schema.keyspace(&table.keyspace);
+        let keyspace = keyspace.filter(|_| table.is_standby_positions());
+        let others = keyspace.into_iter().flat_map(|one| one.tables.values());
+        for table in others.map(|one| &**one).chain([schema.base_of(table)]) {
+            if table.is_followed() && self.outdated.insert(table.id) {
+                self.bytes_left = self.bytes_left.saturating_sub(TRANSITION_BYTES);
+                self.rows.add(standby_loss_rows(table, version, at));
+            }
         }
     }
 

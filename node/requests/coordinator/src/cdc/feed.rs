@@ -281,7 +281,8 @@ impl Poll<'_> {
 
     /// The position that all later writes follow.
     async fn present(&self) -> Result<FeedPosition, ReadError> {
-        let log = self.base.active_cdc_log().ok_or(PositionError::Disabled)?;
+        let log = self.base.active_cdc_log();
+        let log = log.ok_or_else(|| PositionError::without_log(self.base))?;
         let settles =
             matches!(self.request.start, FeedStart::Frontier) && self.base.is_strongly_consistent;
         loop {

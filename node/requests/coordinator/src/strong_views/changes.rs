@@ -50,6 +50,7 @@ pub(super) fn check_rebuilt(state: &ClusterState, index: &StrongView) -> Result<
     let cause = match state.view_rebuild(index.view().id) {
         None => return Ok(()),
         // The source has checked the values, and the follower must not fall behind for a build.
+        // The values of other writers are refused before it is told of them.
         Some(_) if index.base().is_followed() => return Ok(()),
         Some(ViewRebuild::AwaitsRestore | ViewRebuild::Running) => {
             WriteCause::UniqueIndexNotRebuilt(index.name().into())

@@ -13,17 +13,18 @@ use std::time::Duration;
 
 use cql_mutation::{Mutation, Partitions};
 use cql_plan::{BoundConditional, ReadBeforeWrite};
-use cql_protocol::{ErrorBody, ErrorKind};
+use cql_protocol::{Consistency, ErrorBody, ErrorKind, WriteType};
 use cql_schema::{Standby, Table};
-use cql_types::{TableId, Token};
+use cql_types::{Seconds, TableId, Token};
 use node_auth::Login;
-use node_cluster::ClusterState;
-use node_coordinator::Coordinator;
+use node_cluster::{ClusterState, ViewRebuild};
+use node_coordinator::{Coordinator, WriteCause, WriteError};
 use node_env::{Deadline, TaskGroup, injected_bug};
 use node_group0::Group0Handle;
 
 use super::ddl::standby::{CLOSE, cause, stop, update_position};
 use crate::authorization::{Caller, try_written_tables};
+use crate::failure;
 use crate::other_writes::{OtherWrites, Verdict};
 use crate::statement::StatementKind;
 
@@ -44,11 +45,16 @@ pub(super) fn is_noted(kind: &StatementKind, caller: &Caller) -> bool {
 
 /// The partitions that a request may write.
 #[derive(Default)]
-pub(super) struct Written(BTreeMap<TableId, BTreeSet<Token>>);
+pub(super) struct Written {
+    partitions: BTreeMap<TableId, BTreeSet<Token>>,
+    /// The tables that may get values, and not only deletions and nulls.
+    with_values: BTreeSet<TableId>,
+}
 
 impl Written {
     pub(super) fn add(&mut self, table: TableId, token: Token) {
-        self.0.entry(table).or_default().insert(token);
+        self.partitions.entry(table).or_default().insert(token);
+        self.with_values.insert(table);
     }
 
     pub(super) fn add_writes<'w>(
@@ -57,7 +63,12 @@ impl Written {
         drafts: impl IntoIterator<Item = &'w ReadBeforeWrite>,
     ) {
         for mutation in mutations {
-            self.add(mutation.table, mutation.token);
+            let tokens = self.partitions.entry(mutation.table).or_default();
+            tokens.insert(mutation.token);
+            let mut rows = mutation.update.rows.iter();
+            if rows.any(|(_, row)| row.as_ref().is_live(Seconds::MIN)) {
+                self.with_values.insert(mutation.table);
+            }
         }
         for draft in drafts {
             let Partitions::Keys(keys) = &draft.command().partitions else {
@@ -74,6 +85,27 @@ impl Written {
             self.add(one.table.id, one.table.token(&one.update.key));
         }
     }
+}
+
+/// Refuses values for a followed table while one of its unique indexes is not rebuilt. Transactions do not check that for
+/// such a table, because they cannot tell its follower from others.
+fn check_rebuilt(state: &ClusterState, table: &Table) -> Result<(), ErrorBody> {
+    for index in table.indexes().iter().filter(|index| index.is_unique()) {
+        let cause = match index.table.and_then(|id| state.view_rebuild(id)) {
+            None => continue,
+            Some(ViewRebuild::Violated) => WriteCause::UniqueIndexViolated,
+            Some(ViewRebuild::AwaitsRestore | ViewRebuild::Running) => {
+                WriteCause::UniqueIndexNotRebuilt
+            }
+        };
+        let error = WriteError::Rejected(cause(Box::from(&*index.name)));
+        return Err(failure::write(
+            &error,
+            Consistency::Quorum,
+            WriteType::Simple,
+        ));
+    }
+    Ok(())
 }
 
 /// Tells followers of the other writes that one shard coordinates.
@@ -111,7 +143,12 @@ impl OtherWriters {
         if injected_bug!(state.local.bugs, WriteWithoutNote) {
             return Ok(());
         }
-        for (id, tokens) in &written.0 {
+        let ids = written.with_values.iter();
+        let tables = ids.filter_map(|id| state.schema.table_by_id(*id));
+        for table in tables.filter(|table| table.is_followed()) {
+            check_rebuilt(state, table)?;
+        }
+        for (id, tokens) in &written.partitions {
             if let Some(table) = state.schema.table_by_id(*id)
                 && let Some(standby) = table.standby().filter(|one| one.notes_others())
             {

@@ -224,7 +224,7 @@ pub enum WriteCause {
     UniqueIndexNotBuilt(Box<str>),
     /// This unique index lacks restored rows, so it cannot tell whether a value is taken.
     #[error(
-        "the unique index {0} takes no values until a restore of its table has ended and the index is rebuilt; try again later, and see `messina nodetool health`"
+        "the unique index {0} takes no values until a restore of its table has ended, or its copy to a standby, and the index is rebuilt; try again later, and see `messina nodetool health`"
     )]
     UniqueIndexNotRebuilt(Box<str>),
     /// The same, while restored rows violate it.
