@@ -1,5 +1,6 @@
 """`messina copy` says what it has guessed, and moves stored rows that the target would refuse as new writes."""
 
+import re
 import signal
 
 import pytest
@@ -55,11 +56,12 @@ def test_a_strongly_consistent_row_does_not_get_the_ttl_of_a_later_update(cluste
 
 @pytest.mark.parametrize(("default", "outcome"), [(0, "gets no TTL"), (9000, "gets the table's default TTL of 9000 s")])
 def test_each_command_counts_the_rows_whose_ttl_is_hidden(clusters, default, outcome):
-    clusters.source(f"""CREATE TABLE t (k int PRIMARY KEY, v int) WITH default_time_to_live = {default};
+    clusters.source(f"""CREATE TABLE t (k int PRIMARY KEY, v int, w int) WITH default_time_to_live = {default};
         INSERT INTO t (k) VALUES (1) USING TTL 0; INSERT INTO t (k) VALUES (2) USING TTL 5000;
         INSERT INTO t (k) VALUES (3) USING TTL 0; UPDATE t USING TTL 5000 SET v = 1 WHERE k = 3;
-        INSERT INTO t (k, v) VALUES (4, 1) USING TTL 0""")
-    hidden = "the TTL of 2 rows without cells", "the TTL of 1 row whose cells all expire"
+        INSERT INTO t (k, v) VALUES (4, 1) USING TTL 0;
+        INSERT INTO t (k, v) VALUES (5, 1) USING TTL 5000; UPDATE t USING TTL 0 SET w = 1 WHERE k = 5""")
+    hidden = "the TTL of 2 rows without cells", "the TTL of 2 rows whose oldest cell expires"
     checked = clusters.spawn("copy", "--check", "--from", clusters.addresses[0], clusters.keyspace).end().text()
     copied, compared = clusters.copy(), clusters.copy(*COMPARE)
     clusters.target("TRUNCATE t")
@@ -69,7 +71,7 @@ def test_each_command_counts_the_rows_whose_ttl_is_hidden(clusters, default, out
         assert f"t: GUESSED {what};" in copied and f"t: GUESSED {what};" in reconciled
         assert f"t: NOT COMPARED: {what}\n" in compared
     assert outcome in copied and outcome in reconciled
-    assert "4 rows equal, as far as CQL shows" in compared and "all TTLs of 3 rows" in compared
+    assert "5 rows equal, as far as CQL shows" in compared and "all TTLs of 4 rows" in compared
 
 
 def store_rows_that_cdc_refuses(clusters):
@@ -112,13 +114,21 @@ def test_an_interrupted_copy_ends_with_the_options_of_the_source(clusters, tmp_p
 
 
 @pytest.mark.parametrize("mode", [(), RECONCILE], ids=["copy", "reconcile"])
-def test_the_feed_of_a_table_in_use_is_interrupted_only_if_asked(clusters, mode):
+def test_the_feed_of_a_table_in_use_is_not_interrupted(clusters, mode):
     store_rows_that_cdc_refuses(clusters)
     clusters.copy("--only", "schema")
     clusters.both("INSERT INTO t (k, v) VALUES (3, 0x01)")
-    output = clusters.copy(*mode, status=1)
-    assert f"pass {CONSENT} to suspend CDC" in output and "suspending" not in output
-    assert "suspending the option cdc" in clusters.copy(*mode, CONSENT)
+    target = clusters.sessions[1]
+    position = target.execute("SELECT * FROM CHANGES(t) WHERE position > now()").one().position
+    for flags in (), (CONSENT,):
+        output = clusters.copy(*mode, *flags, status=1)
+        assert "CDC limits the size" in output and "suspending" not in output
+    # A gap would be refused.
+    assert target.execute(f"SELECT * FROM CHANGES(t) WHERE position > 0x{position.hex()}").one()
+    off, on = re.findall("ALTER TABLE [^;]*", output)[:2]
+    clusters.target(off)
+    clusters.copy(*mode)
+    clusters.target(on)
     assert len(clusters.equal_rows()) == 3
     assert_same_table(clusters)
 
@@ -181,6 +191,25 @@ def test_a_row_above_the_size_of_a_mutation_is_written_in_pieces(clusters, mode,
         clusters.target("INSERT INTO t (k) VALUES (2)")
     clusters.copy(*mode)
     assert "2 rows equal" in clusters.copy(*COMPARE)
+
+
+@pytest.mark.parametrize(("size", "fits"), [(200_000, True), (600_000, False)])
+def test_a_list_is_written_anew_in_one_request_if_that_fits(clusters, size, fits):
+    clusters.both("CREATE TABLE t (k int PRIMARY KEY, l list<blob>); INSERT INTO t (k) VALUES (1)")
+    for n in range(4):
+        store(clusters, "UPDATE t SET l = l + ? WHERE k = 1", [bytes([n]) * size])
+    # Its tombstone hides the source's elements.
+    clusters.target("DELETE l FROM t WHERE k = 1")
+    texts, lengths = [], set()
+
+    def note(text):
+        texts.append(text)
+        lengths.add(len(clusters.sessions[1].execute("SELECT l FROM t").one().l or []))
+
+    assert "reconciled 1 row" in clusters.copy(*RECONCILE, hook=note)
+    assert len(clusters.equal_rows()) == 1
+    assert not any(text.startswith("DELETE") for text in texts)
+    assert lengths == ({0, 4} if fits else {0, 1, 2, 3, 4})
 
 
 def test_many_rows_are_reconciled_with_few_requests(clusters):

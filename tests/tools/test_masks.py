@@ -3,7 +3,10 @@
 # The imported fixtures are named again as parameters.
 # ruff: noqa: F811
 
+import socket
 import subprocess
+import threading
+from contextlib import contextmanager, suppress
 
 import pytest
 from conftest import TIMEOUT
@@ -11,6 +14,7 @@ from test_changes import ALL, IMAGES, STRONG
 from test_copy_check import limited, secured  # noqa: F401
 
 LACKS = "the role lacks UNMASK"
+ERROR, OVERLOADED = 0, 0x1001
 
 
 @pytest.fixture
@@ -106,3 +110,54 @@ def test_a_comparison_names_the_masks_of_the_target(spawn, limited, cql, address
     session.execute(f"CREATE TABLE {keyspace}.t (k int PRIMARY KEY, v text)")
     run = spawn("copy", "--only", "compare", "--from", address, *limited("to"), keyspace)
     assert f"on the target and {LACKS}" in run.end().text()
+
+
+@contextmanager
+def like_cassandra(address, is_busy):
+    """A proxy for a node, to which `MUTATION_FRAGMENTS` is a syntax error. It fails a request if `is_busy(body)`."""
+    host, port = address.rsplit(":", 1)
+
+    def pump(source, sink, failing):
+        with suppress(OSError), source, source.makefile("rb") as frames:
+            while len(header := frames.read(9)) == 9:
+                body, stream = frames.read(int.from_bytes(header[5:])), header[2:4]
+                if header[0] < 0x80:
+                    body = body.replace(b"MUTATION_FRAGMENTS(", b"MUTATION_FRAGMENTS)")
+                    failing[stream] = is_busy(body)
+                elif failing.get(stream):
+                    body = OVERLOADED.to_bytes(4) + (4).to_bytes(2) + b"busy"
+                    header = bytes([header[0], 0, *stream, ERROR]) + len(body).to_bytes(4)
+                sink.sendall(header + body)
+            sink.shutdown(socket.SHUT_RDWR)
+
+    def serve():
+        with suppress(OSError):
+            while True:
+                ends, failing = (listener.accept()[0], socket.create_connection((host, int(port)))), {}
+                for source, sink in (ends, ends[::-1]):
+                    threading.Thread(target=pump, args=(source, sink, failing), daemon=True).start()
+
+    with socket.create_server((host, 0)) as listener:
+        threading.Thread(target=serve, daemon=True).start()
+        yield f"{host}:{listener.getsockname()[1]}"
+        listener.shutdown(socket.SHUT_RDWR)
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_the_check_repeats_no_vain_request_and_fails_like_a_read(spawn, secured, limited, cql, address, keyspace, fails):
+    def count(text):
+        return sum(text in body for body in requests)
+
+    def is_busy(body):
+        requests.append(body)
+        return fails and b"LIST ROLES" in body and count(b"SELECT token") > 0
+
+    cql("CREATE TABLE $t (k int PRIMARY KEY, v text MASKED WITH DEFAULT)", f"GRANT UNMASK ON $t TO {keyspace}")
+    cql(*(f"INSERT INTO $t (k, v) VALUES ({k}, 'clear')" for k in range(5)))
+    spawn("copy", *limited("from"), "--to", address, "--only", "schema", keyspace).end()
+    requests = []
+    with like_cassandra(secured[0], is_busy) as proxy:
+        ends = "--from", proxy, *limited("from")[2:], "--to", address
+        text = spawn("copy", *ends, "--only", "rows", "--jobs", "1", "--page-size", "1", keyspace).end(int(fails)).text()
+    assert count(b"MUTATION_FRAGMENTS") == count(b"authorizer.class_name") == 1 < count(b"LIST ROLES")
+    assert ("busy" in text) == fails and "UNMASK" not in text

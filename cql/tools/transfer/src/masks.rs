@@ -5,9 +5,9 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use cql_client::{Options, describe_failure, quote_literal, quote_table};
+use cql_client::{Options, quote_literal, quote_table};
 use parking_lot::Mutex;
 use scylla::client::session::Session;
 use scylla::errors::{DbError, ExecutionError, RequestAttemptError};
@@ -18,7 +18,7 @@ use scylla::value::{CqlValue, Row};
 use tokio::sync::OnceCell;
 
 use crate::error::Error;
-use crate::request::{Retry, select_all};
+use crate::request::{ReadError, Retry, select_all};
 use crate::table::{Column, Table};
 
 /// What one login is known to see of one cluster.
@@ -30,6 +30,10 @@ pub(crate) struct Masks {
     has_login: bool,
     accepts_all: bool,
     has_catalog: OnceCell<bool>,
+    /// Whether the cluster has shown that it does not know `MUTATION_FRAGMENTS`, as Cassandra does not.
+    lacks_fragments: AtomicBool,
+    /// Whether its settings have not shown that it allows everything, so that only the grants tell.
+    needs_grants: AtomicBool,
     /// The columns of each table.
     accepted: Mutex<HashMap<String, Vec<String>>>,
     /// By table and host ID.
@@ -67,6 +71,8 @@ impl Masks {
             has_login: options.login.is_some() || options.token_file.is_some() || has_certificate,
             accepts_all: false,
             has_catalog: OnceCell::new(),
+            lacks_fragments: AtomicBool::new(false),
+            needs_grants: AtomicBool::new(false),
             accepted: Mutex::default(),
             checks: Mutex::default(),
         }
@@ -92,6 +98,10 @@ impl Masks {
         accepted.len() > count
     }
 
+    pub(crate) fn has_accepted(&self, table: &Table) -> bool {
+        self.accepted.lock().contains_key(&table.quoted())
+    }
+
     /// Returns `None` only if the role is known to read the table's values.
     pub(crate) async fn find(
         &self,
@@ -100,7 +110,7 @@ impl Masks {
     ) -> Result<Option<Masked>, Error> {
         let columns = self.columns(session, None, (keyspace, name)).await?;
         let table = quote_table(keyspace, name);
-        Ok(self.masked(session, None, table, columns).await)
+        self.masked(session, None, table, columns).await
     }
 
     /// Finds the masks that a page with these columns may hold, unless they are accepted.
@@ -130,7 +140,7 @@ impl Masks {
         if let Some(accepted) = self.accepted.lock().get(&quoted) {
             columns.retain(|name| !accepted.contains(name));
         }
-        let masked = self.masked(session, Some(&node), quoted, columns).await;
+        let masked = self.masked(session, Some(&node), quoted, columns).await?;
         if masked.is_none() {
             *passed = number;
         }
@@ -169,57 +179,83 @@ impl Masks {
         node: Option<&NodeIdentifier>,
         table: String,
         columns: Vec<String>,
-    ) -> Option<Masked> {
-        columns.first()?;
+    ) -> Result<Option<Masked>, Error> {
+        if columns.is_empty() {
+            return Ok(None);
+        }
         let sees = self.sees_values(session, node, &table).await;
         let why = match &sees {
-            Ok(true) => return None,
+            Ok(true) => return Ok(None),
             Ok(false) => "the role lacks UNMASK".to_owned(),
-            Err(error) => format!("the role's permissions are unknown ({error})"),
+            Err(error) if error.is_refusal => {
+                format!("the role's permissions are unknown ({error})")
+            }
+            Err(error) => return Err(error.error.clone()),
         };
         let cluster = self.cluster;
-        Some(Masked {
+        Ok(Some(Masked {
             why: format!("{table} has masked columns on the {cluster} and {why}"),
             is_certain: sees.is_ok(),
             columns,
             table,
-        })
+        }))
     }
 
-    /// `table` is quoted, and has masks.
+    /// `table` is quoted, and has masks. A refusal means that the cluster does not tell.
     pub(crate) async fn sees_values(
         &self,
         session: &Session,
         node: Option<&NodeIdentifier>,
         table: &str,
-    ) -> Result<bool, Error> {
+    ) -> Result<bool, ReadError> {
         if !self.has_login {
             return Ok(true);
         }
+        if self.lacks_fragments.load(Ordering::Relaxed) {
+            return self.is_granted(session, table).await;
+        }
         // Messina asks for UNMASK here, which also judges a login by certificate, LDAP or token.
         let probe = format!("SELECT mutation_source FROM MUTATION_FRAGMENTS({table}) LIMIT 1");
-        match session.query_unpaged(on(node, &probe), ()).await {
-            Ok(_) => Ok(true),
-            Err(ExecutionError::LastAttemptError(RequestAttemptError::DbError(
-                DbError::Unauthorized,
-                why,
-            ))) if why.contains("no UNMASK permission") => Ok(false),
-            Err(_) => self.is_granted(session, table).await,
+        let Err(error) = session.query_unpaged(on(node, &probe), ()).await else {
+            return Ok(true);
+        };
+        if let ExecutionError::LastAttemptError(RequestAttemptError::DbError(kind, why)) = &error {
+            match kind {
+                DbError::Unauthorized if why.contains("no UNMASK permission") => return Ok(false),
+                DbError::SyntaxError => self.lacks_fragments.store(true, Ordering::Relaxed),
+                _ => {}
+            }
         }
+        let failure = ReadError::of(&error);
+        let granted = self.is_granted(session, table).await;
+        granted.map_err(|other| if failure.is_refusal { other } else { failure })
     }
 
-    async fn is_granted(&self, session: &Session, table: &str) -> Result<bool, Error> {
+    async fn allows_all(&self, session: &Session) -> Result<bool, ReadError> {
+        if self.needs_grants.load(Ordering::Relaxed) {
+            return Ok(false);
+        }
         let query = "SELECT value FROM system_views.settings WHERE name IN ('authorizer', 'authorizer.class_name')";
         let authorizer: Vec<(Option<String>,)> =
-            select_all(session, query.into(), (), Retry::default())
-                .await
-                .unwrap_or_default();
+            match select_all(session, query.into(), (), Retry::default()).await {
+                Err(error) if error.is_refusal => Vec::new(),
+                rows => rows?,
+            };
         let mut classes = authorizer.iter().flat_map(|row| &row.0);
-        if classes.any(|class| class.ends_with("AllowAllAuthorizer")) {
+        let allows_all = classes.any(|class| class.ends_with("AllowAllAuthorizer"));
+        self.needs_grants.store(!allows_all, Ordering::Relaxed);
+        Ok(allows_all)
+    }
+
+    async fn is_granted(&self, session: &Session, table: &str) -> Result<bool, ReadError> {
+        if self.allows_all(session).await? {
             return Ok(true);
         }
         // Every role may list its own roles and permissions, with those that it inherits.
-        let role = quote_literal(self.role.as_deref().ok_or("the command names no role")?);
+        let role = quote_literal(self.role.as_deref().ok_or_else(|| ReadError {
+            error: "the command names no role".into(),
+            is_refusal: true,
+        })?);
         let query = format!("LIST ROLES OF {role}");
         let roles: Vec<Row> = select_all(session, query.into(), (), Retry::default()).await?;
         let is_superuser = |row: &Row| row.columns.get(1) == Some(&Some(CqlValue::Boolean(true)));
@@ -230,7 +266,7 @@ impl Masks {
         let grants = Retry::default()
             .run(|| session.query_unpaged(query.as_str(), ()))
             .await;
-        let grants = grants.map_err(|error| describe_failure(&error))?;
+        let grants = grants.map_err(|error| ReadError::of(&error))?;
         // Cassandra answers an empty list without a result set.
         Ok(grants
             .into_rows_result()

@@ -93,7 +93,7 @@ impl Corrections<'_> {
                 if is_hidden || ours.is_none() || theirs.is_none() && !target.is_empty() {
                     return Ok(self.replace_list(column, source, settled?));
                 }
-                return Ok(lists::requests(
+                return Ok(lists::whole_requests(
                     self.table,
                     column,
                     self.row,
@@ -191,7 +191,8 @@ impl Corrections<'_> {
             .flat_map(pieces::statements);
         let mut writes = vec![self.delete(&column.quoted(), time - 1)];
         writes.extend(runs.filter_map(|run| Some(self.set(column, run.first()?, run, time))));
-        pieces::requests(&writes).map(<[_]>::to_vec).collect()
+        let requests = pieces::corrections(&writes, pieces::MUTATION_BYTES);
+        requests.map(<[_]>::to_vec).collect()
     }
 
     /// Increments commute, so this one loses none that the application makes meanwhile.

@@ -44,6 +44,19 @@ pub(super) fn requests(
     table: &Table,
     column: &Column,
     row: &Row,
+    lists: [&[Cell]; 2],
+    now: i64,
+) -> Vec<Vec<Write<'static>>> {
+    let whole = whole_requests(table, column, row, lists, now);
+    let small = whole.iter().flat_map(|request| pieces::requests(request));
+    small.map(<[_]>::to_vec).collect()
+}
+
+/// As [`requests`], for a caller that divides a request only if the target refuses it.
+pub(super) fn whole_requests(
+    table: &Table,
+    column: &Column,
+    row: &Row,
     [wanted, present]: [&[Cell]; 2],
     now: i64,
 ) -> Vec<Vec<Write<'static>>> {
@@ -68,7 +81,9 @@ pub(super) fn requests(
             .concat(),
         )
     };
-    let batches = |writes: Vec<_>| Vec::from_iter(pieces::requests(&writes).map(<[_]>::to_vec));
+    let batches = |writes: Vec<Write<'static>>| {
+        Vec::from_iter(pieces::corrections(&writes, pieces::MUTATION_BYTES).map(<[_]>::to_vec))
+    };
     let changed = || {
         wanted
             .iter()

@@ -21,7 +21,7 @@ use super::statements::{Statements, Write};
 use super::writes::{RECENT_MICROS, Writes};
 use crate::error::{Error, counted, say};
 use crate::fault::Fault;
-use crate::request::Retry;
+use crate::request::{BATCH_BYTES, Retry};
 use crate::source::Row;
 use crate::table::is_list;
 
@@ -261,9 +261,19 @@ impl Reconciliation<'_> {
         Ok(requests)
     }
 
+    /// A request is divided only if the target refuses it, because readers see a part of a list between its pieces.
     async fn send(&self, requests: Vec<Vec<Write<'_>>>) -> Result<(), Fault> {
         for request in requests {
-            self.statements.send(&request, Retry(1)).await?;
+            let Err(fault) = self.statements.send(&request, Retry(1)).await else {
+                continue;
+            };
+            let parts = Vec::from_iter(pieces::corrections(&request, BATCH_BYTES));
+            if parts.len() == 1 || !matches!(fault, Fault::Permanent(_)) {
+                return Err(fault);
+            }
+            for part in parts {
+                self.statements.send(part, Retry(1)).await?;
+            }
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! The target's rules for new writes, which stored rows can be older than.
 //!
 //! A rule is suspended once it has refused a row. The state file keeps the statement that restores it, as for constraints.
+//! CDC is suspended only before the copy into an empty table, because the feed of a table in use would lose writes.
 
 use cql_client::described::tokens;
 use cql_client::quote_table;
@@ -13,7 +14,7 @@ use crate::error::{Error, say};
 use crate::request::RING;
 use crate::source::Source;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     Constraint,
     Guardrail,
@@ -21,19 +22,26 @@ pub(super) enum Kind {
     Cdc,
 }
 
+/// Parts of the messages with which Messina and Cassandra refuse a write.
+const REFUSALS: [(&str, Kind); 10] = [
+    ("Cannot index this vector", Kind::VectorIndex),
+    ("vectors cannot be indexed", Kind::VectorIndex),
+    ("value at vector[", Kind::VectorIndex),
+    ("by the guardrail", Kind::Guardrail),
+    ("constraint", Kind::Constraint),
+    ("has to be specified", Kind::Constraint),
+    (" CDC ", Kind::Cdc),
+    // Its log rows count toward size limits whose messages do not name it.
+    ("too large for the commit log", Kind::Cdc),
+    ("write less at a time", Kind::Cdc),
+    ("is limited to", Kind::Cdc),
+];
+
 impl Kind {
     /// The kind of rule that can have caused a refusal.
-    fn of(refusal: &str) -> Self {
-        if refusal.contains("Cannot index this vector") {
-            Self::VectorIndex
-        } else if refusal.contains("by the guardrail") {
-            Self::Guardrail
-        } else if refusal.contains("constraint") || refusal.contains("has to be specified") {
-            Self::Constraint
-        } else {
-            // It lowers other limits, whose messages do not name it.
-            Self::Cdc
-        }
+    fn of(refusal: &str) -> Option<Self> {
+        let found = REFUSALS.iter().find(|(part, _)| refusal.contains(part));
+        found.map(|(_, kind)| *kind)
     }
 }
 
@@ -126,7 +134,7 @@ impl<'a> Rules<'a> {
             to,
             all,
             constraints,
-            kept: Vec::new(),
+            kept: vec![Kind::Cdc],
             was_empty: false,
         })
     }
@@ -135,7 +143,7 @@ impl<'a> Rules<'a> {
         self.all.iter().filter(move |rule| rule.kind == kind)
     }
 
-    /// Prepares for a copy of all rows. CDC is suspended at once, since they are no changes, and would fill its log.
+    /// Prepares for a copy of all rows. An empty table loses CDC at once, since they are no changes, and would fill its log.
     pub(super) async fn for_copy(
         [from, to]: [&'a Source<'a>; 2],
         constraints: &'a Constraints<'a>,
@@ -149,17 +157,20 @@ impl<'a> Rules<'a> {
         }
         let saved = constraints.state.get(&name).filter(|_| has_begun);
         rules.was_empty = saved.is_some_and(|saved| saved.was_empty) || to.is_empty(RING).await?;
-        if !rules.was_empty && !constraints.has_consent {
-            rules.kept = vec![Kind::VectorIndex, Kind::Cdc];
-            if has_cdc {
-                say(&format!(
-                    "{name}: the target's table has rows, so it keeps CDC, and its feed gets each row as a change; \
-                     --suspend-constraints avoids that, but interrupts the feed"
-                ));
+        if rules.was_empty {
+            rules.kept.clear();
+            if has_cdc && from.scan(RING).next().await?.is_some() {
+                rules.suspend(Kind::Cdc).await?;
             }
+            return Ok(rules);
         }
-        if has_cdc && from.scan(RING).next().await?.is_some() {
-            rules.suspend(Kind::Cdc).await?;
+        if !constraints.has_consent {
+            rules.kept.push(Kind::VectorIndex);
+        }
+        if has_cdc {
+            say(&format!(
+                "{name}: the target's table has rows, so it keeps CDC, and its feed gets each row as a change"
+            ));
         }
         Ok(rules)
     }
@@ -184,33 +195,52 @@ impl<'a> Rules<'a> {
 
     /// Suspends what has refused a row, and returns whether to write it again. `tried` belongs to that row.
     pub(super) async fn lift(&self, refusal: &str, tried: &mut Vec<Kind>) -> Result<bool, Error> {
-        let kind = Kind::of(refusal);
-        if tried.contains(&kind) {
+        let Some(kind) = Kind::of(refusal).filter(|kind| !tried.contains(kind)) else {
             return Ok(false);
-        }
+        };
         tried.push(kind);
         self.suspend(kind).await
     }
 
     /// A refusal, with the remedy if a rule in force can be its cause.
     pub(super) fn explain(&self, refusal: &str) -> String {
-        let kind = Kind::of(refusal);
-        if self.of_kind(kind).next().is_none() || self.suspender(kind).is_some() {
+        let kept = Kind::of(refusal).filter(|kind| self.suspender(*kind).is_none());
+        let Some(rule) = kept.and_then(|kind| self.of_kind(kind).next()) else {
             return refusal.to_owned();
-        }
-        let rule = match kind {
+        };
+        let what = match rule.kind {
             Kind::Constraint => "the constraints",
             Kind::Guardrail => "the guardrails",
             Kind::VectorIndex => "the index",
-            Kind::Cdc => "CDC, which limits the size and the timestamp of a write",
+            Kind::Cdc => {
+                return format!(
+                    "{refusal}; CDC limits the size and the timestamp of a write. If the readers of the target's feed \
+                     may get a gap, run there: {} Then repeat the command, and run: {}",
+                    rule.suspend, rule.resume
+                );
+            }
         };
-        format!("{refusal}; pass --suspend-constraints to suspend {rule}")
+        format!("{refusal}; pass --suspend-constraints to suspend {what}")
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use rstest::rstest;
+
     use super::*;
+
+    #[rstest]
+    #[case("Zero vectors cannot be indexed or queried", Some(Kind::VectorIndex))]
+    #[case("non-finite value at vector[0]=NaN", Some(Kind::VectorIndex))]
+    #[case("the years 1582 to 5236, which a CDC log can hold", Some(Kind::Cdc))]
+    #[case("a batch of 9 bytes is too large for the commit log", Some(Kind::Cdc))]
+    #[case("a transaction is limited to 1048576 bytes", Some(Kind::Cdc))]
+    #[case("ttl is too large. requested (9) maximum (8)", None)]
+    #[case("User ann has no MODIFY permission on <table k.CDC>", None)]
+    fn only_a_known_refusal_is_blamed_on_a_rule(#[case] refusal: &str, #[case] kind: Option<Kind>) {
+        assert_eq!(Kind::of(refusal), kind);
+    }
 
     #[test]
     fn an_option_is_not_found_in_names_or_strings() {

@@ -129,7 +129,7 @@ fn check_lifetimes(source: &Source<'_>, sample: &Sample, report: &mut Report) {
                 "CQL does not show when a row without cells expires. The copy gives it the table's full default TTL, or none. If that is wrong, let the application write it again."
             }
             Guess::Expiring => {
-                "CQL does not show whether a row outlives its cells, as it does after an INSERT with a longer TTL or none. The copy lets it expire with its last cell."
+                "CQL does not show whether a row outlives its cells, as it does after an INSERT with a longer TTL or none. The copy gives it the TTL of its oldest cell, and after that it lasts only while it has cells."
             }
             // The section on the schema names these columns.
             Guess::Untimed => continue,
