@@ -34,20 +34,28 @@ listener.name.sasl_ssl.plain.sasl.jaas.config={security}.plain.PlainLoginModule 
 listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config={security}.scram.ScramLoginModule required;
 listener.name.sasl_ssl.scram-sha-512.sasl.jaas.config={security}.scram.ScramLoginModule required;
 """
+# These replace the earlier lines for a broker that joins another.
+SECOND = """
+process.roles=broker
+node.id=2
+listeners=PLAINTEXT://{plain},SASL_SSL://{secure}
+"""
 
 
 class Broker:
-    """`plain` and `secure` are the addresses of its listeners."""
+    """`plain` and `secure` are the addresses of its listeners. Its ID is 1, or 2 if it `joins` another."""
 
-    def __init__(self, classpath, directory):
+    def __init__(self, classpath, directory, joins=None):
         with ExitStack() as stack:
             ports = [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(3)]
         self.plain, self.secure, controller = (f"127.0.0.1:{port}" for port in ports)
+        self.controller = joins.controller if joins else controller
         self.client = {"bootstrap.servers": self.plain, "log_level": 0, "reconnect.backoff.max.ms": 200}
         self._directory, self._process = directory, None
         self._java = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", classpath]
         login = {"security": "org.apache.kafka.common.security", "user": USER, "password": PASSWORD}
-        settings = SETTINGS.format(plain=self.plain, secure=self.secure, controller=controller, **login)
+        template = SETTINGS + (SECOND if joins else "")
+        settings = template.format(plain=self.plain, secure=self.secure, controller=self.controller, **login)
         (directory / "settings").write_text(settings)
         files = [(CERTIFICATES / name).read_text() for name in ("p256.key", "plain.pem")]
         (directory / "keystore.pem").write_text("".join(files))
@@ -61,9 +69,13 @@ class Broker:
     def kill(self):
         self._process.kill()
 
-    def create(self, topic, config=None):
+    def expect_brokers(self, count):
         admin = AdminClient(self.client)
-        admin.create_topics([NewTopic(topic, PARTITIONS, config=config or {})], request_timeout=TIMEOUT)[topic].result()
+        self._process.until(lambda: len(admin.list_topics(timeout=TIMEOUT).brokers) == count)
+
+    def create(self, topic, config=None, **arguments):
+        admin, new = AdminClient(self.client), NewTopic(topic, PARTITIONS, config=config or {}, **arguments)
+        admin.create_topics([new], request_timeout=TIMEOUT)[topic].result()
         assert self.records(topic) == []
 
     @contextmanager

@@ -129,3 +129,9 @@ def test_each_exception_gets_one_warning(changes, cql, statement, warning):
     assert changes(*arguments).end().text().count(warning) == 1
     assert warning not in changes(*ALL).end().text()
     assert (warning in changes("--snapshot", "--until-caught-up", *DEBEZIUM).end().text()) == ("TTL" in statement)
+
+
+def test_a_feed_without_ttls_gets_a_warning_at_the_start(changes, cql):
+    cql(f"CREATE TABLE $t (k int PRIMARY KEY) WITH cdc = {{'enabled': true, 'postimage': true, 'delta': 'keys'}} AND {STRONG}")
+    assert "does not show which values have a TTL" in changes(*ALL, *DEBEZIUM).end().text()
+    assert "TTL" not in changes(*ALL).end().text()

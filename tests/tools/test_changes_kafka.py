@@ -68,6 +68,29 @@ def test_hung_bootstrap_brokers_delay_neither_the_start_nor_a_reconnect(spawn, a
         reader.until(lambda: delivered(broker, table) == [("a", 1), ("a", 2)])
 
 
+def test_a_partition_without_a_leader_repeats_no_record_of_the_others(spawn, address, session, broker, table, tmp_path):
+    rows, second = fill(session, table), Broker(os.environ["KAFKA_CLASSPATH"], tmp_path, joins=broker)
+    second.start()
+    try:
+        broker.expect_brokers(2)
+        broker.create("divided", replica_assignment=[[1 + index % 2] for index in range(PARTITIONS)])
+        second.kill()
+        broker.expect_brokers(1)
+        command = "changes", "--host", address, table, *ALL, "--kafka", broker.plain, "--kafka-topic"
+        reader = spawn(*command, "divided", "--kafka-request-timeout", str(TIMEOUT))
+        time.sleep(3)
+        assert reader.process.poll() is None
+        second.start()
+        assert "on Kafka" not in reader.end().text()
+        assert delivered(broker, "divided") == rows
+        impatient = *command, "divided", "--kafka-request-timeout", "5", "--retry-timeout", "1"
+        second.kill()
+        broker.expect_brokers(1)
+        assert "has no leader" in spawn(*impatient).end(1).text()
+    finally:
+        second.kill()
+
+
 def test_batches_shrink_to_the_message_limit(spawn, address, session, broker, table):
     rows = fill(session, table)
     broker.create("small", {"max.message.bytes": "4000"})
@@ -119,7 +142,8 @@ def test_no_change_is_lost_when_the_broker_and_the_reader_are_killed(spawn, addr
         rows = dict.fromkeys(tuple(json.loads(record.value())["key"].values()) for record in broker.records(table))
         return [[c for k, c in rows if k == key] for key in keys]
 
-    command = "changes", "--host", address, table, "--snapshot", "--kafka", broker.plain, "--state"
+    command = "changes", "--host", address, table, "--snapshot", "--kafka", broker.plain
+    command += "--kafka-request-timeout", "10", "--state"
     write(0)
     broker.create("other")
     killed, survivor = spawn(*command, "killed"), spawn(*command, "survivor", "--kafka-topic", "other")

@@ -3,6 +3,8 @@
 # The imported fixtures are named again as parameters.
 # ruff: noqa: F811
 
+import json
+import subprocess
 import time
 from datetime import UTC, datetime, timedelta, timezone
 
@@ -74,6 +76,37 @@ def test_a_new_table_that_is_not_ready_holds_up_no_other(follow, cql):
     run.until(lambda: keys() == {1, 3})
     cql(f"ALTER TABLE $b WITH {IMAGES}")
     run.until(lambda: keys() == {1, 2, 3})
+
+
+def test_a_snapshot_takes_its_position_when_it_has_its_turn(binary, address, cql, keyspace, tmp_path):
+    for name in "ab":
+        cql(create(name), f"ALTER TABLE ${name} ADD v text")
+        # More than a pipe holds, so that the third snapshot waits for this test.
+        cql(*(f"INSERT INTO ${name} (k, v) VALUES ({k}, '{'x' * 4000}')" for k in range(60)))
+    cql(create("c"))
+    command = [binary, "changes", "--host", address, keyspace, "--snapshot", "--until-caught-up", "--state", "state"]
+    with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, pipesize=4096) as process:
+        try:
+            process.stdout.readline()
+            saved = json.loads((tmp_path / "state").read_text())["tables"].values()
+            waiting = {one["table"] for one in saved if one.get("is_waiting")}
+            # A gap, like the expiry of the position that the table had at the start.
+            cql("ALTER TABLE $c WITH cdc = {'enabled': false}", insert("c", 1), f"ALTER TABLE $c WITH {CDC}")
+            lines = [json.loads(line) for line in process.stdout]
+            assert process.wait() == 0
+        finally:
+            process.kill()
+    assert f"{keyspace}.c" in waiting and len(waiting) < 3
+    assert [line["operation"] for line in lines if line["table"] == "c"] == ["snapshot"]
+
+
+def test_the_envelopes_under_a_name_that_is_free_again_get_a_warning(follow, cql, keyspace):
+    cql(create("a", IMAGES), create("b", IMAGES))
+    arguments = "--state", "state", "--until-caught-up", "--format", "debezium"
+    follow(*arguments).end()
+    cql("DROP TABLE $a", "ALTER TABLE $b RENAME TO a")
+    text = follow(*arguments).end().text()
+    assert all(f"{keyspace}.{name}: the envelopes under this name" in text for name in "ab")
 
 
 def test_reading_begins_at_a_time(follow, changes, cql):

@@ -6,6 +6,7 @@
 mod connection;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use cql_client::{KafkaError, KafkaOptions, KafkaRecord, KafkaTopic};
 use futures_util::StreamExt;
 use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
+use node_env::{Clock as _, SystemClock};
 use rskafka::client::error::ProtocolError;
 use tokio::sync::Mutex;
 
@@ -23,14 +25,26 @@ const BATCH_BYTES: usize = 512 << 10;
 /// A request takes no further batch from this size on.
 const REQUEST_BYTES: usize = 1 << 20;
 /// The time for the brokers to learn of a new leader.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+const FIRST_PAUSE: Duration = Duration::from_millis(100);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// The size of a topic's batches, which outlives its producers.
+///
+/// It shrinks when a batch is refused, because reading the topic's limit needs another permission.
+#[derive(Clone)]
+pub(crate) struct BatchBytes(Arc<AtomicUsize>);
+
+impl Default for BatchBytes {
+    fn default() -> Self {
+        Self(Arc::new(AtomicUsize::new(BATCH_BYTES)))
+    }
+}
 
 pub(crate) struct Producer {
     options: KafkaOptions,
     partitions: usize,
     leaders: Mutex<Vec<Leader>>,
-    /// It shrinks when a batch is refused, because reading the topic's limit needs another permission.
-    batch_bytes: AtomicUsize,
+    batch_bytes: BatchBytes,
 }
 
 /// A broker, and the partitions that it leads.
@@ -48,13 +62,16 @@ struct Queue {
 }
 
 impl Producer {
-    pub(crate) async fn open(options: &KafkaOptions) -> Result<Self, KafkaError> {
+    pub(crate) async fn open(
+        options: &KafkaOptions,
+        batch_bytes: BatchBytes,
+    ) -> Result<Self, KafkaError> {
         let (partitions, leaders) = look_up(options, &[]).await?;
         Ok(Self {
             options: options.clone(),
             partitions,
             leaders: Mutex::new(leaders),
-            batch_bytes: AtomicUsize::new(BATCH_BYTES),
+            batch_bytes,
         })
     }
 
@@ -100,7 +117,7 @@ impl Producer {
                 Some(connection) => connection,
                 none => none.insert(Connection::open(&self.options, &leader.address).await?),
             };
-            let limit = self.batch_bytes.load(Ordering::Relaxed);
+            let limit = self.batch_bytes.0.load(Ordering::Relaxed);
             let (mut batches, mut sizes, mut total) = (Vec::new(), Vec::new(), 0);
             for queue in &queues {
                 let (batch, bytes) = queue.first_batch(limit);
@@ -119,7 +136,7 @@ impl Producer {
                     Some(ProtocolError::MessageTooLarge | ProtocolError::RecordListTooLarge)
                         if count > 1 =>
                     {
-                        self.batch_bytes.fetch_min(bytes / 2, Ordering::Relaxed);
+                        self.batch_bytes.0.fetch_min(bytes / 2, Ordering::Relaxed);
                     }
                     Some(error) => result = Err(explain(error, &self.options.topic, bytes)),
                 }
@@ -144,17 +161,32 @@ impl KafkaTopic for Producer {
         };
         let mut queues: Vec<_> = (0..).zip(partitions).map(queue).collect();
         let mut leaders = self.leaders.lock().await;
-        let mut left_before = None;
-        // Leaders move, and brokers close idle connections. The caller would send everything
-        // again, so it gets only the failures that a retry has not got past.
+        let clock = SystemClock::new();
+        let (mut left_before, mut since, mut pause) = (usize::MAX, Duration::ZERO, FIRST_PAUSE);
+        // Leaders move, and brokers close idle connections. The caller would send everything again,
+        // also to healthy partitions, so it gets only a failure that lasts for the request timeout.
         while let Err(error) = self.deliver(&mut leaders, &mut queues).await {
             let left: usize = queues.iter().map(|queue| queue.records.len()).sum();
-            if error.is_permanent || left_before.replace(left) == Some(left) {
+            let now = clock.monotonic();
+            if left < left_before {
+                (left_before, since, pause) = (left, now, FIRST_PAUSE);
+            }
+            if error.is_permanent || now.saturating_sub(since) >= self.options.request_timeout {
                 return Err(error);
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
-            let known: Vec<_> = leaders.drain(..).map(|leader| leader.address).collect();
-            (_, *leaders) = look_up(&self.options, &known).await?;
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(PAUSE_MAX);
+            let mut known = Vec::new();
+            for leader in leaders.iter_mut() {
+                leader.connection = None;
+                known.push(leader.address.clone());
+            }
+            match look_up(&self.options, &known).await {
+                Ok((_, found)) => *leaders = found,
+                Err(error) if error.is_permanent => return Err(error),
+                // The former leaders are tried again.
+                Err(_) => {}
+            }
         }
         Ok(())
     }

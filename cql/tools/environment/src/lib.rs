@@ -6,6 +6,7 @@ mod kafka;
 mod tls;
 mod tunnels;
 
+use std::collections::HashMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,26 +15,34 @@ use std::time::Duration;
 use cql_client::{Environment, Job, KafkaError, KafkaOptions, KafkaTopic, Options, Tls, Tunnels};
 use node_env::{Clock as _, SystemClock};
 use tokio::net::{TcpStream, lookup_host};
+use tokio::sync::Mutex;
 
-use crate::kafka::Producer;
+use crate::kafka::{BatchBytes, Producer};
 use crate::tunnels::TlsTunnels;
 
-struct System(SystemClock);
+struct System {
+    clock: SystemClock,
+    /// By the name of the topic.
+    batch_bytes: Mutex<HashMap<String, BatchBytes>>,
+}
 
 /// The environment for the one command of this process. It is never freed.
 #[must_use]
 pub fn system() -> &'static dyn Environment {
-    Box::leak(Box::new(System(SystemClock::new())))
+    Box::leak(Box::new(System {
+        clock: SystemClock::new(),
+        batch_bytes: Mutex::default(),
+    }))
 }
 
 #[async_trait::async_trait]
 impl Environment for System {
     fn monotonic(&self) -> Duration {
-        self.0.monotonic()
+        self.clock.monotonic()
     }
 
     fn wall_micros(&self) -> i64 {
-        self.0.wall_micros()
+        self.clock.wall_micros()
     }
 
     fn spawn_thread(&self, name: &str, job: Job) -> io::Result<()> {
@@ -62,6 +71,9 @@ impl Environment for System {
     }
 
     async fn kafka_topic(&self, options: &KafkaOptions) -> Result<Box<dyn KafkaTopic>, KafkaError> {
-        Ok(Box::new(Producer::open(options).await?))
+        let mut all = self.batch_bytes.lock().await;
+        let batch_bytes = all.entry(options.topic.clone()).or_default().clone();
+        drop(all);
+        Ok(Box::new(Producer::open(options, batch_bytes).await?))
     }
 }

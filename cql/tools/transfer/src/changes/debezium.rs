@@ -8,6 +8,10 @@ pub(super) const WEAK_WRITES: &str = "the feed may miss a write that was not ack
     and the last envelope of its key is then not the row's state.";
 pub(super) const EXPIRY: &str =
     "values that expire by their TTL get no envelope, so the last one of their key keeps them.";
+pub(super) const HIDDEN_TTLS: &str = "with 'delta': 'keys' the feed does not show which values have a TTL; \
+    they get no envelope when they expire, so the last one of their key keeps them.";
+pub(super) const FREE_NAME: &str = "the envelopes under this name keep the rows of the former table, \
+    so empty its topic before another table takes the name.";
 
 /// Why a change leaves keys whose last envelope is not the state of their row, if it does.
 pub(super) const fn exception(change: &Change) -> Option<&'static str> {

@@ -94,6 +94,7 @@ impl Keyspace<'_> {
                 warn(&format!(
                     "warning: {name} was dropped, with the changes that had not been read."
                 ));
+                self.context.warn_of_free_name(name);
                 false
             }
         });

@@ -46,6 +46,13 @@ impl<'a> Context<'a> {
         })
     }
 
+    /// In a keyspace, the envelopes and the topic of a table go by its name, which another table may take.
+    pub(super) fn warn_of_free_name(&self, name: &str) {
+        if self.settings.format == Format::Debezium && self.settings.table.is_none() {
+            warn(&format!("warning: {name}: {}", debezium::FREE_NAME));
+        }
+    }
+
     /// `scans` is whether a snapshot will be read.
     async fn load(&self, name: &str, scans: bool) -> Result<Source<'a>, Fault> {
         let (cluster, keyspace) = (self.cluster, &self.settings.keyspace);
@@ -161,8 +168,17 @@ impl<'a> Reader<'a> {
         let source = context.load(name, scans).await?;
         let (id, table) = (id.ok_or(Fault::Altered)?, source.table.quoted());
         let output = Output::open(environment, settings, &context.printer, name).await?;
-        if settings.format == Format::Debezium && source.takes_times {
-            warn(&format!("warning: {table}: {}", debezium::WEAK_WRITES));
+        if settings.format == Format::Debezium {
+            if source.takes_times {
+                warn(&format!("warning: {table}: {}", debezium::WEAK_WRITES));
+            }
+            let (cdc, only_keys) = (
+                CdcOption::load(context.cluster, &source.table).await?,
+                Some(("delta", "keys")),
+            );
+            if cdc.require(&source.table, only_keys).is_ok() {
+                warn(&format!("warning: {table}: {}", debezium::HIDDEN_TTLS));
+            }
         }
         let feed = Feed {
             source: &source,
@@ -172,12 +188,13 @@ impl<'a> Reader<'a> {
             table: String::new(),
             position,
             snapshot: split(RING, if scans { SNAPSHOT_RANGES } else { 0 }),
+            is_waiting: scans && settings.table.is_none(),
             doubts: Vec::new(),
         };
         let saved = match beginning {
             Beginning::Saved(saved) => saved,
             Beginning::First => at(start::position(&feed, id, &settings.from).await?),
-            Beginning::New => at(start::of_new_table(&feed, id, scans).await?),
+            Beginning::New => at(start::of_new_table(&feed, id).await?),
         };
         let reader = Self {
             context,
@@ -215,6 +232,7 @@ impl<'a> Reader<'a> {
             let now = quote_table(keyspace, &table.name);
             let former = std::mem::replace(&mut self.saved.table, now.clone());
             warn(&format!("{former} was renamed to {now}; following it."));
+            self.context.warn_of_free_name(&former);
             self.name.clone_from(&table.name);
             self.save()?;
         }
@@ -243,22 +261,41 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// A snapshot needs no change from before its turn, and those could expire while other tables are scanned.
+    async fn begin_snapshot(&mut self) -> Result<(), Fault> {
+        let source = self.context.load(&self.name, true).await?;
+        let feed = Feed {
+            source: &source,
+            remedy: "",
+        };
+        let position = feed.now().await?;
+        self.check_name().await?;
+        (self.saved.position, self.saved.is_waiting) = (position, false);
+        self.save()?;
+        // A later run that took a new position would miss the deletion of a row that this one delivers.
+        self.context.state.flush().map_err(Fault::Permanent)
+    }
+
     async fn attempt(&mut self) -> Result<(), Fault> {
         let (context, settings) = (self.context, self.context.settings);
+        let scans = !self.saved.snapshot.is_empty();
+        let turn = OptionFuture::from(scans.then(|| context.snapshots.acquire())).await;
         // For a single table, loading fails with the cause.
         if !self.locate().await? && settings.table.is_none() {
             return Ok(());
         }
-        let (scans, remedy) = (!self.saved.snapshot.is_empty(), self.remedy());
-        let source = context.load(&self.name, scans).await?;
+        if self.saved.is_waiting {
+            Box::pin(self.begin_snapshot()).await?;
+        }
+        let (source, remedy) = (context.load(&self.name, scans).await?, self.remedy());
         let feed = Feed {
             source: &source,
             remedy: &remedy,
         };
         if scans {
-            let _turn = context.snapshots.acquire().await;
             self.snapshot(&source).await?;
         }
+        drop(turn);
         if settings.ends_when_caught_up && self.end.is_none() {
             self.end = Some(feed.end().await?);
         }

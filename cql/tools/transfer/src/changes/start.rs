@@ -89,16 +89,7 @@ pub(super) async fn position(feed: &Feed<'_>, id: Uuid, from: &Start) -> Result<
 }
 
 /// The beginning of the log of a table that has appeared in the keyspace. The feed reports a gap if that has expired.
-pub(super) async fn of_new_table(
-    feed: &Feed<'_>,
-    id: Uuid,
-    has_snapshot: bool,
-) -> Result<Position, Fault> {
+pub(super) async fn of_new_table(feed: &Feed<'_>, id: Uuid) -> Result<Position, Fault> {
     let log = Log::load(feed, id).await?;
-    let age = log.wall_micros - log.begun_at;
-    // A snapshot needs no earlier changes, and they could expire while it runs.
-    if has_snapshot && log.ttl_micros.is_some_and(|ttl| age > ttl / 2) {
-        return Ok(log.now);
-    }
     log.before(i64::MIN)
 }

@@ -21,6 +21,9 @@ pub(super) struct Saved {
     pub(super) position: Position,
     /// What is left to scan.
     pub(super) snapshot: Vec<TokenRange>,
+    /// Whether the snapshot has not had its turn, so that no row has been delivered.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) is_waiting: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) doubts: Vec<Doubt>,
 }

@@ -35,6 +35,8 @@ pub(super) struct Verifier<'a> {
     feed: &'a Feed<'a>,
     /// The images of the changes up to this time may be stale, and those changes may have lost against earlier ones.
     inexact_until: i64,
+    /// A mask may take the place of a null in an image.
+    has_masks: bool,
 }
 
 const fn is_write(change: &Change) -> bool {
@@ -95,6 +97,7 @@ impl<'a> Verifier<'a> {
         Ok(Self {
             feed,
             inexact_until,
+            has_masks: feed.source.cluster.masks.has_accepted(&feed.source.table),
         })
     }
 
@@ -129,7 +132,7 @@ impl<'a> Verifier<'a> {
         page: &mut Page,
         doubts: &mut Vec<Doubt>,
     ) -> Result<bool, Fault> {
-        let last = last_changes(&page.changes, self.inexact_until);
+        let last = last_changes(&page.changes, self.inexact_until, self.has_masks);
         let doubtful = last.values().filter(|(_, is_doubtful)| *is_doubtful);
         let reads = stream::iter(doubtful).map(async |(change, _)| {
             Ok::<_, Fault>(self.differs(change).await?.then_some(&*change.key))
@@ -170,7 +173,11 @@ impl<'a> Verifier<'a> {
 }
 
 /// The last change of each row and of each partition's static cells, and whether its image may not be their state.
-fn last_changes(changes: &[Change], inexact_until: i64) -> HashMap<&[Vec<u8>], (&Change, bool)> {
+fn last_changes(
+    changes: &[Change],
+    inexact_until: i64,
+    has_masks: bool,
+) -> HashMap<&[Vec<u8>], (&Change, bool)> {
     let mut last: HashMap<&[Vec<u8>], (&Change, bool)> = HashMap::new();
     let of_rows = |change: &&Change| is_write(change) || change.operation == Operation::DeleteRow;
     for change in changes.iter().filter(of_rows) {
@@ -178,7 +185,7 @@ fn last_changes(changes: &[Change], inexact_until: i64) -> HashMap<&[Vec<u8>], (
         let mut values = change.after.iter().flatten();
         let may_end = change.operation == Operation::Update
             && !change.is_static
-            && values.all(|(_, value)| value.is_none());
+            && (has_masks || values.all(|(_, value)| value.is_none()));
         // The log does not order the parts of one write by which of them wins.
         let former = last.get(&*change.key);
         let is_part = former.is_some_and(|(former, _)| former.id == change.id);
@@ -205,6 +212,19 @@ pub(super) fn due(doubts: &[Doubt], page: &Page) -> usize {
 mod tests {
     use super::*;
     use crate::feed::position::Position;
+
+    #[test]
+    fn a_masked_update_may_have_ended_its_row() {
+        let changes = [Change {
+            operation: Operation::Update,
+            after: Some(vec![(1, Some(b"****".to_vec()))]),
+            ..Change::default()
+        }];
+        for has_masks in [false, true] {
+            let last = last_changes(&changes, i64::MIN, has_masks);
+            assert_eq!(Vec::from_iter(last.values().map(|one| one.1)), [has_masks]);
+        }
+    }
 
     #[test]
     fn doubts_wait_for_the_feed_unless_they_are_too_many() {
