@@ -139,6 +139,22 @@ tests:
               summary: No restore of all tables is known to work for the last 20m 0s
               description: k.t lags. `messina backup status` has the last restore check, and says why.
 
+  - name: a standby alerts when it stays behind or inconsistent, and a target that is not read-only may be behind
+    interval: 1m
+    input_series:
+      - { series: 'messina_standby_delay_seconds{job="behind", instance="a"}', values: 0+60x20 }
+      - { series: 'messina_standby_behind{job="behind", instance="a"}', values: 0 0 1x18 }
+      - { series: 'messina_standby_delay_seconds{job="moved", instance="a"}', values: 0+60x20 }
+      - { series: 'messina_standby_behind{job="moved", instance="a"}', values: 0x20 }
+      - { series: 'messina_standby_consistent{job="copying", instance="a"}', values: 0x20 }
+      - { series: 'messina_standby_consistent{job="brief", instance="a"}', values: 1x15 0x4 }
+    promql_expr_test:
+      - expr: sum by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="MessinaStandbyBehind", job="behind"}', value: 1 }
+          - { labels: '{alertname="MessinaStandbyNotConsistent", job="copying"}', value: 1 }
+
   - name: the archive alerts when it stays behind or has a gap, and not for a short outage
     interval: 1m
     input_series:

@@ -206,6 +206,7 @@ pub(crate) async fn boot_with(
         row_expiry: Arc::new(node_expiry::RowExpiry::new(&env)),
         monitor: Default::default(),
         recall: Default::default(),
+        standby_positions: Default::default(),
         agreement: Default::default(),
         table_storage: Arc::default(),
         closes_clients: CancellationToken::new(),

@@ -57,7 +57,8 @@ pub struct TabletsLacking {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DataProblem {
     /// A [`Lack`], `frozen`, `replication_factor`, `replication_change`, `restore_running`,
-    /// `restore_stopped`, `view_rebuild`, `view_build_stopped`, `unique_index_violated` or `conversion_waiting`.
+    /// `restore_stopped`, `view_rebuild`, `view_build_stopped`, `unique_index_violated`, `conversion_waiting`,
+    /// `standby_inconsistent`, `standby_behind` or `standby_unknown`.
     pub kind: String,
     /// What tells it from others of its kind, such as a data center.
     pub subject: String,

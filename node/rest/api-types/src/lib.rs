@@ -20,6 +20,7 @@ pub mod reports;
 mod ring;
 mod roles;
 mod snapshots;
+mod standby;
 mod tasks;
 mod transactions;
 mod upgrade;
@@ -53,6 +54,7 @@ pub use roles::{ImportedRoles, RoleImport};
 pub use snapshots::{
     ClusterSnapshotChange, ClusterSnapshotTable, ClusterSnapshots, SnapshotRequest, SnapshotTable,
 };
+pub use standby::StandbyStatus;
 pub use tasks::{ChildTask, TaskStatus};
 pub use transactions::{ListedPartition, ListedTransaction};
 pub use upgrade::{Downgrade, NodeUpgrade, UpgradeStage, UpgradeStatus};

@@ -80,6 +80,9 @@ const DATA_PROBLEMS = {
   conversion_waiting: { tone: "warn", label: "Conversion waits" },
   view_build_stopped: { tone: "bad", label: "View build stopped" },
   unique_index_violated: { tone: "bad", label: "Unique index violated" },
+  standby_inconsistent: { tone: "warn", label: "Standby not consistent" },
+  standby_behind: { tone: "warn", label: "Standby behind" },
+  standby_unknown: { tone: "warn", label: "Standby unknown" },
 };
 
 /** Nodes tell of the same problem with different ages. @param {string} text */

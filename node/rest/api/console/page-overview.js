@@ -116,6 +116,13 @@ function heldUpgrade({ nodes, leader }) {
   return notice("busy", prose(sentences.join(" ")));
 }
 
+/** In the words of the node that serves the console, if it has reported. @param {Cluster<Overview>} cluster */
+function standby({ nodes, local }) {
+  const reporting = nodes.filter(({ report }) => report?.standby);
+  const status = (reporting.find((node) => node.host_id === local) ?? reporting.at(0))?.report?.standby;
+  return status ? notice(status.consistent || status.tables === 0 ? "busy" : "warn", status.summary) : null;
+}
+
 /** @param {Cluster<Overview>} cluster */
 function health(cluster) {
   const { tone, text } = verdict(cluster);
@@ -124,6 +131,7 @@ function health(cluster) {
     headline(tone, text, `${up} of ${format.plural(cluster.nodes.length, "node")} up`),
     figures({ ...totals(cluster.nodes), ...lastBackup(cluster.nodes) }),
     heldUpgrade(cluster),
+    standby(cluster),
     problemList(problems(cluster)),
   ];
 }

@@ -33,7 +33,8 @@
  *   memtable_bytes?: Figure, sample?: Sample | null, scattered_failures?: ScatteredFailure[],
  *   connections: Figure, tablets: Figure, hint_queues: Figure, data_problems?: DataProblem[],
  *   backup_scheduled?: Figure, backup_age_seconds?: Figure, restorable_age_seconds?: Figure,
- *   restore_checked_at?: Figure, upgrade?: Upgrade}} Overview
+ *   restore_checked_at?: Figure, upgrade?: Upgrade, standby?: Standby | null}} Overview
+ * @typedef {{tables: number, consistent: boolean | null, summary: string}} Standby
  * @typedef {{previous_release: string, is_held: boolean, can_go_back: boolean}} Upgrade Nodes before 0.6 report none.
  * @typedef {{time: number} & Partial<Record<string, number>>} Sample The figures that are known, by name.
  * @typedef {Record<"count" | "p50" | "p99" | "max", Figure>} Latency

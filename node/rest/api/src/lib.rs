@@ -50,9 +50,10 @@ pub use node_api_types::{
     LostTablet, Maintenance, NodeSelection, NodeUpgrade, Operation, Progress, QueryCell,
     QueryColumn, QueryError, QueryRequest, QueryResult, RecoveryNode, RecoveryStatus, Removal,
     RepairId, RepairRequest, RepairTablets, RoleImport, SavedBackup, SelfHealing, SnapshotRequest,
-    SnapshotTable, Stakes, StopRequest, StopVerdict, Stream, StreamTotals, TOKEN_DIGITS,
-    TableAtRisk, TabletsLacking, Task, TaskModule, TaskState, TopologyStatus, UnencryptedData,
-    UpgradeStage, UpgradeStatus, ViewBuildStatus, ViewCheckResult, checklist, reports,
+    SnapshotTable, Stakes, StandbyStatus, StopRequest, StopVerdict, Stream, StreamTotals,
+    TOKEN_DIGITS, TableAtRisk, TabletsLacking, Task, TaskModule, TaskState, TopologyStatus,
+    UnencryptedData, UpgradeStage, UpgradeStatus, ViewBuildStatus, ViewCheckResult, checklist,
+    reports,
 };
 pub use queries::{QueryApi, RoleSession};
 pub use rest::{Limits, Services, endpoints_markdown, missing_features, router};

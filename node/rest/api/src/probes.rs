@@ -7,6 +7,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use axum::http::header::CACHE_CONTROL;
 use axum::response::{IntoResponse, Response};
+use node_api_types::StandbyStatus;
 use node_env::metrics::{Reading, Value};
 use node_env::{Deadline, Metric};
 use serde::Serialize;
@@ -37,6 +38,8 @@ struct Body {
     problems: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     restorable_age_seconds: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    standby: Option<StandbyStatus>,
     message: String,
     code: u16,
 }
@@ -60,8 +63,8 @@ pub(crate) fn alive() -> Response {
 }
 
 impl Probe {
-    /// Asks a node; `None` while it starts, when `wait` may say what delays it. Problems name keyspaces and tables, so they
-    /// can be hidden.
+    /// Asks a node; `None` while it starts, when `wait` may say what delays it. Problems and the standby name keyspaces and
+    /// tables, so they can be hidden.
     pub(crate) async fn respond(
         self,
         admin: Option<Arc<dyn AdminApi>>,
@@ -105,6 +108,7 @@ impl Probe {
             ready: status.ready,
             message: Vec::from_iter([health.as_str()].into_iter().chain(problems)).join("\n"),
             restorable_age_seconds: restorable_age_seconds(&status.metrics),
+            standby: status.standby.filter(|_| !hides_problems),
             problems: status.problems,
             code: code.as_u16(),
         };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use node_api_types::StandbyStatus;
 use node_env::metrics::{Histogram, Reading, Value};
 use node_env::{Metric, metrics};
 use serde::ser::SerializeStruct;
@@ -25,6 +26,9 @@ pub struct NodeStatus {
     /// Problems that need an operator's attention, each in a sentence without a full stop.
     #[serde(flatten, serialize_with = "under_both_names")]
     pub problems: Vec<String>,
+    /// What it knows of the standby, if its cluster is one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub standby: Option<StandbyStatus>,
     /// Metrics of the node as a whole.
     #[serde(serialize_with = "by_name")]
     pub metrics: Vec<Metric>,
@@ -182,6 +186,7 @@ impl NodeStatus {
             is_transport_disabled: false,
             ready: false,
             problems: Vec::new(),
+            standby: None,
             metrics: Mode::Starting.metrics(false),
             shards: Vec::new(),
             levels: Vec::new(),

@@ -157,6 +157,22 @@ groups:
           summary: "The restore of {{ $value }} tables has stopped unfinished"
           description: "Reads may miss rows. Repeat the `messina restore` command."
 
+      - alert: MessinaStandbyBehind
+        expr: max by (job) (messina_standby_delay_seconds and messina_standby_behind > 0)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The standby is {{ $value | humanizeDuration }} behind its source"
+          description: "Check that `messina copy --follow` runs, and read its warnings."
+
+      - alert: MessinaStandbyNotConsistent
+        expr: max by (job) (messina_standby_consistent) == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The standby is not consistent, or its positions cannot be read"
+          description: "A promotion now might lack rows. `messina nodetool health` names the tables."
+
       - alert: MessinaDegraded
         expr: max by (job) (messina_health_problems) > 0
         for: 1h

@@ -211,6 +211,7 @@ impl NodeShared {
             view_builds: Arc::clone(&self.view_builds),
             view_checks: Arc::clone(&self.view_checks),
             row_expiry: Arc::clone(&self.row_expiry),
+            standby_positions: self.standby_positions.clone(),
         })
     }
 

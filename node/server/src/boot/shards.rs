@@ -368,6 +368,8 @@ fn spawn_background_work(
     if coordinator.shard() == ShardId(0) {
         let measuring = shared.recall.clone().serve(Rc::clone(coordinator));
         spawn_until_stopped(tasks, "index recall", scheduled(coordinator, measuring))?;
+        let reading = shared.standby_positions.clone().run(Rc::clone(coordinator));
+        spawn_until_stopped(tasks, "standby positions", scheduled(coordinator, reading))?;
         let building = builds::run(shared.view_build_context(), Rc::clone(coordinator));
         spawn_until_stopped(tasks, "view builds", scheduled(coordinator, building))?;
         spawn_until_stopped(

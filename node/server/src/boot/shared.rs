@@ -22,7 +22,7 @@ use node_membership::group0_recovery::RecoveryHandle;
 use node_membership::upgrade::UpgradeHandle;
 use node_monitor::index_recall::RecallQueue;
 use node_monitor::reports::MonitorQueue;
-use node_monitor::{KeyCheck, TableStorage};
+use node_monitor::{KeyCheck, StandbyPositions, TableStorage};
 use node_query::{Clients, RequestCounters};
 use node_repair::Repairs;
 use node_replica::ShardHandle;
@@ -108,6 +108,7 @@ pub struct NodeShared {
     pub row_expiry: Arc<RowExpiry>,
     pub(crate) monitor: MonitorQueue,
     pub(crate) recall: RecallQueue,
+    pub(crate) standby_positions: StandbyPositions,
     pub(crate) agreement: AgreementQueue,
     pub(crate) table_storage: Arc<TableStorage>,
     /// Cancelled when it must stop serving clients, because it leaves.

@@ -24,6 +24,7 @@ use node_views::{ViewBuilds, ViewChecks};
 use tokio_util::sync::CancellationToken;
 
 use crate::program::Program;
+use crate::standby_positions::StandbyPositions;
 use crate::table_storage::TableStorage;
 use crate::unencrypted::EncryptionMonitor;
 
@@ -78,4 +79,5 @@ pub struct MonitorContext {
     pub view_builds: Arc<ViewBuilds>,
     pub view_checks: Arc<ViewChecks>,
     pub row_expiry: Arc<RowExpiry>,
+    pub standby_positions: StandbyPositions,
 }

@@ -10,6 +10,7 @@ mod rebuilds;
 mod restores;
 mod shedding;
 mod stalls;
+mod standby;
 mod stop;
 mod stop_check;
 mod tablets;
@@ -33,6 +34,7 @@ use freezes::Freezes;
 use outages::Outages;
 use restores::{Restore, Restores};
 use shedding::{Shed, Shedding};
+use standby::StandbyTables;
 
 pub use availability::DataHealth;
 pub(crate) use availability::lacking_series;
@@ -51,6 +53,7 @@ pub struct HealthMonitor {
     restores: Arc<Mutex<Restores>>,
     freezes: Arc<Mutex<Freezes>>,
     shedding: Arc<Mutex<Shedding>>,
+    standby: Arc<Mutex<StandbyTables>>,
 }
 
 impl HealthMonitor {
@@ -64,6 +67,7 @@ impl HealthMonitor {
             restores: Arc::default(),
             freezes: Arc::default(),
             shedding: Arc::default(),
+            standby: Arc::default(),
         }
     }
 
@@ -91,12 +95,15 @@ impl HealthMonitor {
         }
         let mut restores = self.restores.lock();
         restores.observe(&state, now, wall_millis);
+        let mut standby = self.standby.lock();
+        standby.observe(&state.schema);
         DataHealth {
             assessment: Arc::clone(&assessment),
             restores: restores.unfinished(&node.backups.restores, now),
             rebuilds: rebuilds::rebuild_problems(&state),
             conversions: conversions::conversion_problems(&state).collect(),
             frozen: self.freezes.lock().observe(&state, now),
+            standby: standby.health(&node.standby_positions, now, wall_millis),
             now,
             wall_millis,
         }

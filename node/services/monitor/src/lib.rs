@@ -9,6 +9,7 @@
 //! | [`tasks`], [`compactions`] | list the long jobs |
 //! | [`index_recall`] | measures the recall of vector indexes |
 //! | `key_check` | finds out whether the next start would have the master keys: [`KeyCheck`] |
+//! | `standby_positions` | reads how far the followers of a standby are: [`StandbyPositions`] |
 //! | `unencrypted` | finds what is still in the clear: [`EncryptionMonitor`] |
 //! | `upgrade` | tells whether this node holds an upgrade |
 //! | `virtual_tables` | generates the rows of virtual tables: [`NodeVirtualTables`] |
@@ -30,6 +31,7 @@ mod program;
 mod redaction;
 mod report_errors;
 pub mod reports;
+mod standby_positions;
 mod table_storage;
 pub mod tasks;
 mod unencrypted;
@@ -41,6 +43,7 @@ pub use context::{MonitorContext, SetOptions, WriteStored};
 pub use key_check::{KeyCheck, scheduled_location};
 pub use names::{names, table_name};
 pub use program::Program;
+pub use standby_positions::StandbyPositions;
 pub use table_storage::{TableStorage, disk_bytes_of};
 pub use unencrypted::EncryptionMonitor;
 pub use virtual_tables::NodeVirtualTables;

@@ -179,6 +179,7 @@ pub async fn node_status(
         is_transport_disabled,
         ready,
         problems,
+        standby: data.standby(),
         metrics: parts.concat(),
         shards,
         levels: levels(node, &state),

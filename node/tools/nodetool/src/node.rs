@@ -77,6 +77,10 @@ pub(crate) async fn run(
             if let Some(age) = age.filter(|_| name == "health") {
                 (console.write)(&format!("The last restorable time is {age} s old.\n"));
             }
+            let standby = json.pointer("/standby/summary").and_then(Value::as_str);
+            if let Some(summary) = standby.filter(|_| name == "health") {
+                (console.write)(&format!("{summary}\n"));
+            }
             let message = Client::parse::<Message>(&body)?.message;
             Ok(Output::new([message], json))
         }

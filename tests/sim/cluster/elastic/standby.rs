@@ -1,6 +1,7 @@
 //! The standby state of a table: who may write, and what a change of it does to the writes in flight.
 
 mod copying;
+mod health;
 mod limits;
 mod other_writers;
 mod takeover;

@@ -31,7 +31,7 @@ curl -X POST 'http://127.0.0.1:10000/storage_service/keyspace_flush/shop?cf=orde
 - Ordinary requests time out after 10 seconds; 64 can run concurrently.
 - Long operations (such as flush, compaction and tablet moves) return when they finish and time out after one hour; 8 can run concurrently. An operation that has started continues after its request ends.
 - One storage engine holds all tables, so a flush or compaction can cover more tables than requested, never fewer.
-- `/messina/status`, `/health` and `/ready` list the node's problems in the field `problems`, and also under its former name, `troubles`. The last two have `restorable_age_seconds` while a restore check has found a time that all tables can be restored to.
+- `/messina/status`, `/health` and `/ready` list the node's problems in the field `problems`, and also under its former name, `troubles`. The last two have `restorable_age_seconds` while a restore check has found a time that all tables can be restored to. On a standby, all three have the object [`standby`](../operations/monitoring.md#standby).
 
 An error has the body `{\"message\": \"...\", \"code\": 400}`, where `code` is the HTTP status:
 

@@ -123,6 +123,9 @@ impl Page {
         self.html.push_str("<table>\n");
         self.row("State", status.mode.as_str());
         self.row("Health", status.health().as_str());
+        if let Some(standby) = &status.standby {
+            self.row("Standby", &standby.summary);
+        }
         self.row("Uptime", duration(uptime));
         match identity {
             Ok(node) => {

@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_api::reports::Selection;
-use node_api::{DataProblem, Lack, Series, TabletsLacking};
+use node_api::{DataProblem, Lack, Series, StandbyStatus, TabletsLacking};
 use node_cluster::ClusterState;
 use node_env::{ColdSort as _, Metric, metrics};
 use node_topology::unreachable_factors;
 
 use super::outages::Outages;
 use super::restores::{Restore, restore_metrics, restore_problems};
+use super::standby::StandbyHealth;
 use super::tablets::{Gap, Need, Survey, TableGaps};
 use super::words;
 
@@ -182,6 +183,7 @@ pub struct DataHealth {
     pub(super) conversions: Vec<DataProblem>,
     /// The tablets whose merge does not end.
     pub(super) frozen: Option<DataProblem>,
+    pub(super) standby: StandbyHealth,
     /// On the monotonic clock.
     pub(super) now: Duration,
     /// The same in milliseconds since the epoch.
@@ -200,6 +202,12 @@ impl DataHealth {
     /// How many strongly consistent tablets have no majority. An idle group does not notice that by itself.
     pub(crate) fn strong_without_quorum(&self) -> u64 {
         self.assessment.strong_without_quorum
+    }
+
+    /// What is known of the standby, if the cluster is one.
+    #[must_use]
+    pub fn standby(&self) -> Option<StandbyStatus> {
+        self.standby.status.clone()
     }
 
     pub(crate) fn data_problems(&self) -> Vec<DataProblem> {
@@ -231,6 +239,7 @@ impl DataHealth {
             .chain(factors)
             .chain(changing)
             .chain(restore_problems(&self.restores))
+            .chain(self.standby.problems.iter().cloned())
             .chain(self.rebuilds.iter().cloned())
             .chain(self.conversions.iter().cloned())
             .collect()
@@ -293,7 +302,12 @@ impl DataHealth {
             /// Replication factors of keyspaces with tables that exceed the nodes of their data center.
             Gauge "messina_replication_factors_unreachable" = self.assessment.factors.len(),
         };
-        [tablets, restore_metrics(&self.restores)].concat()
+        [
+            tablets,
+            restore_metrics(&self.restores),
+            self.standby.metrics(),
+        ]
+        .concat()
     }
 
     /// The Prometheus series of the tables that lack the most.

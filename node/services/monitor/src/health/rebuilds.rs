@@ -1,4 +1,4 @@
-//! The views and indexes that are not rebuilt yet after a restore, and those whose builds rows have stopped.
+//! The views and indexes that are not rebuilt yet after a restore or a copy, and those whose builds rows have stopped.
 
 use cql_schema::{Table, ViewKind};
 use node_api::DataProblem;
@@ -6,6 +6,8 @@ use node_cluster::{ClusterState, ViewRebuild};
 use node_env::ColdSort as _;
 
 use super::words;
+
+const FOLLOW_BUILD: &str = "follow it with `messina nodetool tasks list view_build`";
 
 fn name(view: &Table) -> String {
     match view.view.as_ref().map(|view| &view.kind) {
@@ -16,17 +18,28 @@ fn name(view: &Table) -> String {
     }
 }
 
-/// Those whose restore has not ended are a part of its problem.
+/// Those whose restore or copy has not ended are a part of its problem.
 pub(super) fn rebuild_problems(state: &ClusterState) -> Vec<DataProblem> {
     let (mut violated, mut running) = (Vec::new(), Vec::new());
     let (mut violated_new, mut awaits_repair) = (Vec::new(), false);
+    let (mut after_copy, mut stopped) = (Vec::new(), Vec::new());
     for view in state.views() {
+        let base = view.view.as_ref();
+        let base = base.and_then(|view| state.schema.table_by_id(view.base));
+        if base.is_some_and(|base| base.is_being_copied()) {
+            continue;
+        }
+        let is_followed = base.is_some_and(|base| base.is_followed());
+        stopped.extend(state.has_large_row(view.id).then(|| name(view)));
         awaits_repair |= state
             .tokens_awaiting_repair(view.id)
             .iter()
             .next()
             .is_some();
         match state.view_rebuild(view.id) {
+            // The indexes of a followed table refuse nobody.
+            Some(ViewRebuild::Violated) if is_followed => violated_new.push(name(view)),
+            Some(ViewRebuild::Running) if is_followed => after_copy.push(name(view)),
             Some(ViewRebuild::Violated) => violated.push(name(view)),
             Some(ViewRebuild::Running) => running.push(name(view)),
             None if state.view_violation(view.id).is_some() => violated_new.push(name(view)),
@@ -54,7 +67,7 @@ pub(super) fn rebuild_problems(state: &ClusterState) -> Vec<DataProblem> {
     let remedy = if awaits_repair {
         "that restore was abandoned, so the rebuild waits for a repair of its table; run `messina nodetool repair` if automatic repairs are off"
     } else {
-        "follow it with `messina nodetool tasks list view_build`"
+        FOLLOW_BUILD
     };
     let running = list(running).map(|names| DataProblem {
         kind: "view_rebuild".to_owned(),
@@ -64,8 +77,13 @@ pub(super) fn rebuild_problems(state: &ClusterState) -> Vec<DataProblem> {
         ),
         remedy: remedy.to_owned(),
     });
-    let stopped = state.views().filter(|view| state.has_large_row(view.id));
-    let stopped = list(stopped.map(|view| name(view)).collect()).map(|names| DataProblem {
+    let after_copy = list(after_copy).map(|names| DataProblem {
+        kind: "view_rebuild".to_owned(),
+        subject: "standby".to_owned(),
+        text: format!("The build of {names} after the copy to the standby is not finished"),
+        remedy: FOLLOW_BUILD.to_owned(),
+    });
+    let stopped = list(stopped).map(|names| DataProblem {
         kind: "view_build_stopped".to_owned(),
         subject: String::new(),
         text: format!(
@@ -73,5 +91,6 @@ pub(super) fn rebuild_problems(state: &ClusterState) -> Vec<DataProblem> {
         ),
         remedy: "shorten or delete the row whose token the column violation of system.messina_view_builds names; the build then ends by itself".to_owned(),
     });
-    violated.into_iter().chain(stopped).chain(running).collect()
+    let all = [violated, stopped, running, after_copy];
+    all.into_iter().flatten().collect()
 }

@@ -338,6 +338,7 @@ impl Monitor {
             "restorable_age_seconds": restorable_age,
             "restore_checked_at": known("messina_backup_check_timestamp_seconds"),
             "upgrade": upgrade::overview(&self.node),
+            "standby": status.standby,
         })
     }
 }

@@ -138,7 +138,7 @@ fn a_truncation_closes_the_position_and_stops_the_table() {
 }
 
 /// Loses the only replica of the position of `k.t`, and returns a key that the others have.
-async fn lose_position(cluster: &mut Cluster) -> i32 {
+pub(super) async fn lose_position(cluster: &mut Cluster) -> i32 {
     let state = cluster.node(1).state();
     let [table, positions] = ["t", "messina_standby"].map(|name| state.schema.table("k", name));
     let key = PartitionKey::from_components(&[table.unwrap().id.0.as_bytes()]).unwrap();

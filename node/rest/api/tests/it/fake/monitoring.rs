@@ -127,6 +127,7 @@ pub(crate) fn status() -> NodeStatus {
         is_transport_disabled: false,
         ready: true,
         problems: Vec::new(),
+        standby: None,
         metrics,
         shards: vec![shard(0), shard(1)],
     }
