@@ -119,7 +119,7 @@ pub fn command() -> Command {
             Arg::new("suspend-constraints")
                 .long("suspend-constraints")
                 .action(ArgAction::SetTrue)
-                .help("Suspend the target's constraints, CDC and vector indexes even on tables that have rows"),
+                .help("Suspend the target's constraints and vector indexes even on tables that have rows"),
             Arg::new("allow-masked")
                 .long("allow-masked")
                 .action(ArgAction::SetTrue)

@@ -43,7 +43,7 @@ use setup::Setup;
 
 /// How often the delay is shown.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// How often the source is asked for schema changes that no page has shown.
+/// How often both clusters are asked for changes of definitions and states.
 const SCHEMA_INTERVAL: Duration = Duration::from_secs(2);
 /// Another follower counts as gone if it stores nothing for this long.
 const SILENCE: Duration = Duration::from_secs(15);
@@ -222,14 +222,15 @@ async fn run_tables<'a>(context: &'a Context<'a>, setup: &'a Setup<'a>) -> Resul
         tasks.push(replayer.run().boxed_local());
     }
     let mut watch = Box::pin(async {
-        // A table that waits for its turn or for CDC reads no page.
-        while !matches!(setup.definitions.is_current(context.from).await, Ok(false)) {
+        // A table that waits for its turn or for CDC reads no page, and a loss on the standby fails no request.
+        while !setup.is_stale(&Vec::from_iter(&setup.pairs)).await {
             tokio::time::sleep(SCHEMA_INTERVAL).await;
         }
     });
     loop {
         if tasks.is_empty() && context.is_finishing.get() {
-            let is_current = matches!(setup.definitions.is_current(context.from).await, Ok(true));
+            let is_current = matches!(setup.definitions.is_current(context.from).await, Ok(true))
+                && !setup.is_stale(&Vec::from_iter(&setup.pairs)).await;
             return Ok(if is_current {
                 Outcome::CaughtUp
             } else {

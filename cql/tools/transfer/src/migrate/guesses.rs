@@ -19,7 +19,7 @@ pub(super) fn marker(cells: &[Cell]) -> Option<&Cell> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Guess {
     WithoutCells,
-    /// Its marker may last longer than its cells.
+    /// Its marker gets the TTL of a cell, and may last longer on the source.
     Expiring,
     /// The cluster does not tell the write times and TTLs in its collections.
     Untimed,
@@ -32,12 +32,12 @@ impl Guess {
         if row.cells.iter().any(|cell| cell.time.is_none()) {
             // Counters have no write times either, but they never expire.
             (!table.has_counters()).then_some(Self::Untimed)
-        } else if row.is_static || row.cells.iter().any(|cell| cell.ttl == 0) {
+        } else if row.is_static {
             None
-        } else if row.cells.is_empty() {
-            Some(Self::WithoutCells)
         } else {
-            Some(Self::Expiring)
+            marker(&row.cells).map_or(Some(Self::WithoutCells), |cell| {
+                (cell.ttl != 0).then_some(Self::Expiring)
+            })
         }
     }
 
@@ -46,7 +46,7 @@ impl Guess {
         let rows = counted(count, "row");
         match self {
             Self::WithoutCells => format!("the TTL of {rows} without cells"),
-            Self::Expiring => format!("the TTL of {rows} whose cells all expire"),
+            Self::Expiring => format!("the TTL of {rows} whose oldest cell expires"),
             Self::Untimed => format!("the write times and TTLs in the collections of {rows}"),
         }
     }
@@ -87,7 +87,7 @@ impl Guesses {
                     ttl => format!("such a row gets the table's default TTL of {ttl} s"),
                 },
                 Guess::Expiring => {
-                    "such a row expires with its last cell, although the source may keep its key"
+                    "such a row then lasts only while it has cells, although the source may keep its key"
                         .to_owned()
                 }
                 Guess::Untimed => "they get those of their row's other cells".to_owned(),
@@ -113,7 +113,8 @@ mod tests {
 
     #[rstest]
     #[case(&[], None, Some(Guess::WithoutCells))]
-    #[case(&[(Some(2), 0), (Some(1), 9)], Some(1), None)]
+    #[case(&[(Some(2), 0), (Some(1), 9)], Some(1), Some(Guess::Expiring))]
+    #[case(&[(Some(2), 9), (Some(1), 0)], Some(1), None)]
     #[case(&[(Some(1), 9), (Some(1), 0)], Some(1), None)]
     #[case(&[(Some(1), 5), (Some(1), 9)], Some(1), Some(Guess::Expiring))]
     #[case(&[(None, 0), (Some(7), 9)], Some(1), Some(Guess::Untimed))]

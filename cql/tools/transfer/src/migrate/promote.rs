@@ -224,7 +224,14 @@ pub(super) async fn promote(
                     ..table.clone()
                 };
                 if table.phase != Phase::Promoted {
-                    standby.set(&promoted, Condition::None).await?;
+                    // The session of a switch is a follower's, which must name the one that it replaces.
+                    let is_planned = kind == Promotion::Planned;
+                    let condition = if is_planned {
+                        Condition::After(table)
+                    } else {
+                        Condition::None
+                    };
+                    standby.set(&promoted, condition).await?;
                 }
             }
             Ok(())

@@ -253,10 +253,7 @@ impl<'a> Standby<'a> {
             Condition::Demoting => entries.push(("demote", "true".to_owned())),
             Condition::After(before) => {
                 entries.push(("from", before.phase.name().to_owned()));
-                entries.extend(
-                    (before.follower != table.follower)
-                        .then(|| ("replaces", before.follower.to_string())),
-                );
+                entries.push(("replaces", before.follower.to_string()));
                 entries.extend(
                     (before.cause.is_some() && table.cause.is_none())
                         .then(|| ("noted", "true".to_owned())),

@@ -11,7 +11,7 @@ use crate::error::warn;
 use crate::fault::Fault;
 use crate::migrate::definitions::{Aligned, Alignment, Definitions, Followed};
 use crate::migrate::schema;
-use crate::migrate::standby::Phase;
+use crate::migrate::standby::{Phase, StandbyTable};
 
 pub(super) struct Setup<'a> {
     context: &'a Context<'a>,
@@ -151,7 +151,19 @@ impl<'a> Setup<'a> {
         };
         let tables = BTreeMap::from_iter(tables.into_iter().map(|table| (table.id, table)));
         let mut own = pairs.iter().filter_map(|pair| pair.standby.as_ref());
-        own.any(|own| tables.get(&own.borrow().id) != Some(&own.borrow()))
+        own.any(|own| {
+            let own = own.borrow();
+            // Its own change between copying and following may be under way.
+            let is_same = |table: &StandbyTable| {
+                table.phase.is_followed()
+                    && *table
+                        == StandbyTable {
+                            phase: table.phase,
+                            ..own.clone()
+                        }
+            };
+            !tables.get(&own.id).is_some_and(is_same)
+        })
     }
 
     /// Creates what could have refused older writes. The ordered tables must be at a cut under these definitions.

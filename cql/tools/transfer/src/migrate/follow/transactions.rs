@@ -11,7 +11,7 @@ use super::pair::Pair;
 use crate::error::Error;
 use crate::fault::Fault;
 use crate::feed::change::Change;
-use crate::migrate::rows::DUPLICATE;
+use crate::migrate::rows::{DUPLICATE, SETTLING};
 use crate::migrate::standby::Phase;
 use crate::migrate::standby::lease::{Lease, STATEMENTS_MAX};
 use crate::request::token;
@@ -161,7 +161,12 @@ impl<'p> Pending<'p> {
             )));
         }
         let standby = context.standby.as_ref().expect("only a standby has leases");
-        standby.commit(&writes).await?;
+        let committed = standby.commit(&writes).await;
+        // A partition that exceeds a transaction is written without the lock of the term, so it may still arrive.
+        if matches!(committed, Err(Fault::Transient(_))) && self.bytes > BYTES {
+            tokio::time::sleep(SETTLING).await;
+        }
+        committed?;
         context.count_applied(count);
         for part in last.into_values() {
             let pair = self.table(part).pair;
