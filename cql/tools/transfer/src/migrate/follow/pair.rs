@@ -11,9 +11,9 @@ use crate::feed::position::Position;
 use crate::migrate::definitions::{Definition, Definitions, Link};
 use crate::migrate::rows;
 use crate::migrate::standby::lease::{Lease, Status};
-use crate::migrate::standby::{BEHIND, Condition, Phase, StandbyTable, UNCHECKED};
+use crate::migrate::standby::{BEHIND, Condition, Phase, StandbyTable, UNCHECKED, shown_time};
 use crate::migrate::state::{Followed, Saved};
-use crate::source::Source;
+use crate::source::{Row, Source};
 
 pub(crate) const FULL_DELTAS: Option<(&str, &str)> = Some(("delta", "full"));
 pub(super) const REMEDY: &str =
@@ -266,8 +266,15 @@ impl<'a> Pair<'a> {
             return Err(Fault::Altered);
         }
         for change in &page.changes {
-            if let Err(error) = lease.check(&self.definition.table, change) {
-                return Err(self.stop(lease, &error.0, OTHER_WRITERS).await);
+            let table = &self.definition.table;
+            if let Some(time) = lease.later_write(table, change).map(shown_time) {
+                let cause = format!(
+                    "somebody else has written to the standby at {time}, and an older change of the source would overwrite that"
+                );
+                // Anybody may read the standby's health, so only this command names the row.
+                let error = self.stop(lease, &cause, OTHER_WRITERS).await.into_error();
+                let key = Row::of_key(table, &change.key).describe(table);
+                return Err(Fault::permanent(format!("{key}: {error}")));
             }
         }
         Ok(page)

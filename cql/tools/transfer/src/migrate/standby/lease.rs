@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use cql_types::Uuid;
 use scylla::statement::batch::{Batch, BatchType};
 
-use super::{BEHIND, Progress, Standby, StandbyTable, positions, random_id, shown_time};
+use super::{BEHIND, Progress, Standby, StandbyTable, positions, random_id};
 use crate::error::Error;
 use crate::fault::Fault;
 use crate::feed::change::Change;
@@ -86,21 +86,11 @@ impl<'a> Lease<'a> {
         self.found.written.iter().any(|all| !all.is_empty())
     }
 
-    /// Fails if somebody else has written to the partition of a change after it was made.
-    pub(crate) fn check(&self, table: &Table, change: &Change) -> Result<(), Error> {
-        let Some(written) = &self.found.written else {
-            return Ok(());
-        };
-        let row = Row::of_key(table, &change.key);
-        match written.get(&row.token) {
-            Some(time) if *time >= change.captured_at => Err(format!(
-                "somebody else has written to the standby at {}, and an older change of the source to {} would overwrite that",
-                shown_time(*time),
-                row.describe(table),
-            )
-            .into()),
-            _ => Ok(()),
-        }
+    /// When somebody else has written to the partition of a change, if that was after it was made.
+    pub(crate) fn later_write(&self, table: &Table, change: &Change) -> Option<i64> {
+        let written = self.found.written.as_ref()?;
+        let time = written.get(&Row::of_key(table, &change.key).token)?;
+        Some(*time).filter(|time| *time >= change.captured_at)
     }
 
     /// Fails unless the term still lasts. The write of somebody else ends it.
