@@ -172,15 +172,19 @@ impl<'a> Standby<'a> {
             let query = "SELECT keyspace_name FROM system_schema.keyspaces WHERE keyspace_name = ?";
             let existing: Vec<(String,)> = to.query(query, (keyspace,)).await?;
             let model = if existing.is_empty() { from } else { to };
-            let query = "SELECT initial_tablets FROM system_schema.scylla_keyspaces WHERE keyspace_name = ?";
+            let query = "SELECT storage_options['tablets'] FROM system_schema.scylla_keyspaces WHERE keyspace_name = ?";
             // A source that lacks this table is no Messina, which the check of its tables explains.
-            let tablets: Vec<(Option<i32>,)> = match model.query(query, (keyspace,)).await {
+            let tablets: Vec<(Option<String>,)> = match model.query(query, (keyspace,)).await {
                 Err(_) if existing.is_empty() && Self::of(from).await?.is_none() => {
                     return Ok(None);
                 }
                 rows => rows?,
             };
-            if tablets.iter().all(|(count,)| count.is_none()) {
+            if tablets
+                .iter()
+                .flat_map(|row| &row.0)
+                .any(|mode| mode == "disabled")
+            {
                 return Ok(None);
             }
         }
