@@ -6,7 +6,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use cql_mutation::cdc::CaptureError;
 use cql_mutation::{ConditionalResult, Mutation, merge_in_order};
 use cql_plan::{BindContext, BoundConditional, DiagnosticCode, WritePlan, Writes};
 use cql_protocol::{
@@ -16,8 +15,7 @@ use cql_protocol::{
 use cql_schema::Table;
 use cql_types::WriteTime;
 use node_coordinator::{
-    CasError, RequestOptions, TransactionLimits, TransactionOptions, WriteCause, WriteError,
-    WriteKind,
+    CasError, RequestOptions, TransactionLimits, TransactionOptions, WriteError, WriteKind,
 };
 use tokio::task::yield_now;
 
@@ -81,25 +79,9 @@ fn too_large(cause: &impl std::fmt::Display) -> ErrorBody {
     failure::invalid(format!("{TOO_LARGE}: {cause}")).with_code(DiagnosticCode::Limit.as_str())
 }
 
-/// Whether a write had no effect, because it exceeds a limit.
-fn is_too_large(error: &WriteError) -> bool {
-    matches!(
-        error,
-        WriteError::TooLarge(_)
-            | WriteError::Rejected(
-                WriteCause::TransactionTooLarge(..)
-                    | WriteCause::ViewsTooLarge(..)
-                    | WriteCause::CdcTooLarge(..)
-                    | WriteCause::EntryTooLarge(..)
-                    | WriteCause::ConditionTooLarge(_)
-                    | WriteCause::Capture(CaptureError::TooLarge)
-            )
-    )
-}
-
 fn transaction_failure(error: &CasError) -> ErrorBody {
     match error {
-        CasError::Refused(cause) if is_too_large(cause) => too_large(cause),
+        CasError::Refused(cause) if cause.exceeds_limit() => too_large(cause),
         _ => failure::transaction(error, Consistency::Serial, false),
     }
 }
@@ -288,7 +270,7 @@ impl FollowerBatch {
     /// Returns whether the conditions have held.
     async fn write(&self, changes: &Rc<Changes>) -> Result<bool, ErrorBody> {
         let row = match (self.transact(changes, Part::All).await, &changes.rows[..]) {
-            (Err(CasError::Refused(error)), [row]) if is_too_large(&error) => row,
+            (Err(CasError::Refused(error)), [row]) if error.exceeds_limit() => row,
             (result, _) => return result.map_err(|error| transaction_failure(&error)),
         };
         // The source takes a plain write to one partition that no transaction could hold.
@@ -318,7 +300,7 @@ impl FollowerBatch {
         };
         match written {
             Ok(_) => Ok(()),
-            Err(error) if is_too_large(&error) => Err(too_large(&error)),
+            Err(error) if error.exceeds_limit() => Err(too_large(&error)),
             Err(error) => Err(failure::write(&error, options.level, WriteType::Simple)),
         }
     }

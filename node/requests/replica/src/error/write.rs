@@ -14,6 +14,10 @@ use super::message::{MessageError, ReplicaBehind};
 use super::quorum::{ResponseCounts, Unavailable};
 use super::shard::{ApplyError, FetchError, NoResponse};
 
+/// The first words of the limits that a Raft leader checks. Its response has only the text, so its coordinator goes by these.
+const ENTRY_TOO_LARGE: &str = "the write to one partition takes";
+const CONDITION_TOO_LARGE: &str = "the rows that the statement must read exceed";
+
 /// Why a write failed.
 #[derive(Debug, Error)]
 pub enum WriteError {
@@ -269,7 +273,8 @@ pub enum WriteCause {
     TabletQueueFull,
     /// Its bytes, and the most that a Raft entry has.
     #[error(
-        "the write to one partition takes {0} bytes, and a strongly consistent table allows {1}; write less at a time, or, if commitlog_segment_size_in_mb was reduced, restore it on all nodes"
+        "{words} {0} bytes, and a strongly consistent table allows {1}; write less at a time, or, if commitlog_segment_size_in_mb was reduced, restore it on all nodes",
+        words = ENTRY_TOO_LARGE
     )]
     EntryTooLarge(usize, usize),
     /// The bytes of a Paxos value with its headers, and the most that a request to another node has.
@@ -279,7 +284,8 @@ pub enum WriteCause {
     ProposalTooLarge(usize, usize),
     /// The rows that a Raft leader must read for it exceed so many bytes.
     #[error(
-        "the rows that the statement must read exceed {0} bytes or the tombstone limit; test fewer rows or smaller columns"
+        "{words} {0} bytes or the tombstone limit; test fewer rows or smaller columns",
+        words = CONDITION_TOO_LARGE
     )]
     ConditionTooLarge(u64),
     /// The batchlog could not replay what depends on a read.
@@ -421,6 +427,25 @@ impl WriteError {
     /// Whether the write itself is the reason, and not the state of a node.
     pub fn is_rejection(&self) -> bool {
         matches!(self, Self::Rejected { .. } | Self::TooLarge { .. })
+    }
+
+    /// Whether it had no effect, because it exceeds a limit of a strongly consistent table. A smaller one may succeed.
+    pub fn exceeds_limit(&self) -> bool {
+        match self {
+            Self::Rejected(WriteCause::Remote(text)) => {
+                text.starts_with(ENTRY_TOO_LARGE) || text.starts_with(CONDITION_TOO_LARGE)
+            }
+            Self::Rejected(cause) => matches!(
+                cause,
+                WriteCause::TransactionTooLarge(..)
+                    | WriteCause::ViewsTooLarge(..)
+                    | WriteCause::CdcTooLarge(..)
+                    | WriteCause::EntryTooLarge(..)
+                    | WriteCause::ConditionTooLarge(_)
+                    | WriteCause::Capture(CaptureError::TooLarge)
+            ),
+            other => matches!(other, Self::TooLarge(_)),
+        }
     }
 
     /// Whether a replica is known not to take the write, as opposed to one that has not responded.

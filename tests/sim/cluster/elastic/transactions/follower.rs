@@ -274,6 +274,23 @@ fn a_batch_whose_records_cannot_fit_a_tablet_is_too_large() {
 }
 
 #[test]
+fn the_limits_of_a_leader_count_on_whatever_node_it_is() {
+    run(1, async {
+        // A record may have 382 KiB, and an entry 510 KiB.
+        let mut standby = Standby::new(&[], &["k.t"]).await;
+        for number in 1..=3 {
+            let key = key_led_by(standby.cluster.node(number), "t");
+            let error = standby.apply(number - 1, &[set_bytes(key, 600)]).await;
+            let error = error.unwrap_err();
+            assert!(error.contains(TOO_LARGE), "{error}");
+            let applied = standby.apply(number - 1, &[set_bytes(key, 450)]).await;
+            assert_eq!(applied, Ok(true));
+        }
+        assert_eq!(standby.read("SELECT v FROM k.t").await, [1; 3]);
+    });
+}
+
+#[test]
 fn no_other_session_gets_the_plans_of_a_follower() {
     run(1, async {
         let mut standby = Standby::new(&[], &["k.t"]).await;
