@@ -42,11 +42,12 @@ use cql_types::Uuid;
 use scylla::client::SelfIdentity;
 use scylla::client::session_builder::SessionBuilder;
 use scylla::statement::Consistency;
+use tokio::runtime::Builder;
 
 use crate::error::{Error, counted, say};
 use crate::fault::{self, Fault};
 use crate::masks::Masks;
-use crate::run::to_end;
+use crate::run::to_end_on;
 use crate::source::{Cluster, Source};
 use crate::table::Table;
 use compare::Findings;
@@ -185,7 +186,13 @@ pub fn main(
 
 /// It is not generic, so that the copy is compiled here and not in the crate that calls [`main`].
 fn run_to_end(environment: &'static dyn Environment, matches: &ArgMatches) -> ExitCode {
-    to_end(run(environment, matches))
+    // A reconciliation sends small requests, for which waking another thread costs more than the work.
+    let builder = if matches.get_flag("reconcile") {
+        Builder::new_current_thread()
+    } else {
+        Builder::new_multi_thread()
+    };
+    to_end_on(builder, run(environment, matches))
 }
 
 async fn connect(
