@@ -11,6 +11,8 @@ from background import TIMEOUT, Background, BackgroundNode
 from cassandra.cluster import EXEC_PROFILE_DEFAULT, Cluster, ExecutionProfile
 from cassandra.policies import WhiteListRoundRobinPolicy
 
+pytest_plugins = ["pairs"]
+
 OPTIONS = {
     "commitlog_sync": "periodic",
     "commitlog_segment_size_in_mb": 4,
@@ -83,12 +85,18 @@ def session(connect, address):
 
 
 @pytest.fixture(scope="module")
-def target(start, connect):
-    """The address and a session of a second cluster, whose data center has another name."""
+def target_node(start):
+    """The node of a second cluster, whose data center has another name."""
     with start(dc="elsewhere") as cluster:
-        address = f"{cluster.nodes[0].address}:{cluster.nodes[0].port}"
-        with connect(address) as session:
-            yield address, session
+        yield cluster.nodes[0]
+
+
+@pytest.fixture(scope="module")
+def target(target_node, connect):
+    """The address and a session of that cluster."""
+    address = f"{target_node.address}:{target_node.port}"
+    with connect(address) as session:
+        yield address, session
 
 
 @pytest.fixture

@@ -7,11 +7,13 @@ import json
 import os
 import signal
 import threading
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
 from cassandra import InvalidRequest
 from cassandra.auth import PlainTextAuthProvider
+from pairs import as_release
 from test_copy import faulty, rows
 from test_schema import NO_CHANGES, Project
 
@@ -67,13 +69,14 @@ def test_a_table_in_use_loses_its_constraints_only_if_asked_and_until_a_signal(s
         execute(side, keyspace, "INSERT INTO {ks}.t (k, v) VALUES (1, 1) USING TIMESTAMP 1")
     assert "--suspend-constraints" in spawn(*copy, to).end(1).text()
     assert "CHECK v > 0" in described(new, keyspace)
-    # The second run resumes the first, so it needs no consent.
-    for end, *flags in ((signal.SIGINT, "--suspend-constraints"), (signal.SIGTERM,)):
-        run = spawn(*copy, to, "--follow", *flags)
-        run.expect("copied 1 row" if flags else "dropping constraints")
-        run.process.send_signal(end)
-        assert "interrupted" in run.end(1).text()
-        assert "CHECK v > 0" in described(new, keyspace)
+    # A standby would keep them. The second run resumes the first, so it needs no consent.
+    with faulty(to, lambda _: False, as_release) as proxy:
+        for end, *flags in ((signal.SIGINT, "--suspend-constraints"), (signal.SIGTERM,)):
+            run = spawn(*copy, proxy, "--follow", *flags)
+            run.expect("copied 1 row" if flags else "dropping constraints")
+            run.process.send_signal(end)
+            assert "interrupted" in run.end(1).text()
+            assert "CHECK v > 0" in described(new, keyspace)
 
 
 def test_a_second_signal_ends_the_wait_for_a_silent_target(spawn, address, session, target, keyspace):
@@ -81,7 +84,7 @@ def test_a_second_signal_ends_the_wait_for_a_silent_target(spawn, address, sessi
     execute(session, keyspace, "CREATE TABLE {ks}.t (k int PRIMARY KEY, v int CHECK v > 0) WITH cdc = true")
     answering = threading.Event()
     answering.set()
-    with faulty(to, lambda _: False, error=lambda _: not answering.wait()) as proxy:
+    with faulty(to, lambda _: False, error=lambda body: answering.wait() and as_release(body)) as proxy:
         run = spawn(*copy, proxy, "--follow")
         run.expect("copied 0 rows")
         answering.clear()
@@ -90,26 +93,29 @@ def test_a_second_signal_ends_the_wait_for_a_silent_target(spawn, address, sessi
         run.process.send_signal(signal.SIGINT)
         assert f"may lack the constraints of {keyspace}.t" in run.end(1).text()
         answering.set()
+    # Without the proxy the target becomes a standby, which must not lose them with the state file.
     spawn(*copy, to, "--follow", "--until-caught-up").end()
     assert "CHECK v > 0" in described(new, keyspace)
 
 
 @pytest.mark.usefixtures("expected")
-def test_a_standby_gets_the_last_constraints_of_its_source(spawn, address, session, target, keyspace):
+@pytest.mark.parametrize("is_standby", [True, False], ids=["standby", "state_file"])
+def test_a_follower_gives_its_target_the_last_constraints_of_its_source(spawn, address, session, target, keyspace, is_standby):
     execute(session, keyspace, "DROP TABLE {ks}.visits", "ALTER TABLE {ks}.people WITH cdc = true")
-    run = spawn("copy", keyspace, "--follow", "--from", address, "--to", target[0])
-    run.expect("copied 1 row")
-    execute(
-        session,
-        keyspace,
-        "CREATE FUNCTION {ks}.same (n bigint) CALLED ON NULL INPUT RETURNS bigint LANGUAGE java AS 'return n;'",
-        "ALTER TABLE {ks}.people ADD until bigint TTL MASKED WITH {ks}.same() CHECK until > 0",
-        "ALTER TABLE {ks}.people ALTER score DROP CHECK",
-        "INSERT INTO {ks}.people (id, name, score, until) VALUES (2, 'c', -9, 99999999999)",
-    )
-    run.expect("row_ttl_enabled")
-    run.process.send_signal(signal.SIGUSR1)
-    assert "2 rows equal" in run.end().text()
+    with nullcontext(target[0]) if is_standby else faulty(target[0], lambda _: False, as_release) as to:
+        run = spawn("copy", keyspace, "--follow", "--from", address, "--to", to)
+        run.expect("copied 1 row")
+        execute(
+            session,
+            keyspace,
+            "CREATE FUNCTION {ks}.same (n bigint) CALLED ON NULL INPUT RETURNS bigint LANGUAGE java AS 'return n;'",
+            "ALTER TABLE {ks}.people ADD until bigint TTL MASKED WITH {ks}.same() CHECK until > 0",
+            "ALTER TABLE {ks}.people ALTER score DROP CHECK",
+            "INSERT INTO {ks}.people (id, name, score, until) VALUES (2, 'c', -9, 99999999999)",
+        )
+        run.expect("row_ttl_enabled")
+        run.process.send_signal(signal.SIGUSR1)
+        assert "2 rows equal" in run.end().text()
     assert described(target[1], keyspace) == described(session, keyspace)
 
 
@@ -123,7 +129,7 @@ def test_cassandra_5_gets_the_rows_and_what_it_lacks_is_named(spawn, address, se
             old.execute(f"DROP KEYSPACE IF EXISTS {keyspace}")
     for part in ("the constraint id > 0 on id of the table people", "the expiry of rows by", "the SECURITY LABEL ON COLUMN"):
         assert f"REFUSED {part}" in output
-    assert "with no difference" in output
+    assert "with equal rows" in output
 
 
 @pytest.mark.skipif("CASSANDRA_6" not in os.environ, reason="set CASSANDRA_6=HOST:PORT")

@@ -10,6 +10,7 @@ from cassandra import InvalidRequest
 from cassandra.auth import PlainTextAuthProvider
 from cassandra.protocol import ConfigurationException, SyntaxException
 from conftest import OPTIONS, TIMEOUT
+from pairs import BOTH_KINDS
 
 ROOT = Path(__file__).parents[2]
 CHECK = ROOT / "cql/tools/transfer/src/migrate/check"
@@ -221,9 +222,10 @@ def test_masks_are_copied_with_a_warning_and_not_followed(spawn, secured, limite
     assert session.execute(f"SELECT v FROM {keyspace}.t").one().v == "****"
 
 
-def test_masks_hold_up_a_standby_until_the_grant(spawn, secured, limited, address, session, keyspace):
+@BOTH_KINDS
+def test_masks_hold_up_a_standby_until_the_grant(spawn, secured, limited, address, session, keyspace, options):
     admin = secured[1]
-    admin.execute(f"CREATE TABLE {keyspace}.t (k int PRIMARY KEY, v text) WITH cdc = true")
+    admin.execute(f"CREATE TABLE {keyspace}.t (k int PRIMARY KEY, v text) WITH {options}")
     run = spawn("copy", "--follow", *limited("from"), "--to", address, "--jobs", "1", keyspace)
     run.expect("copied 0 rows")
     admin.execute(f"ALTER TABLE {keyspace}.t ALTER v MASKED WITH DEFAULT")

@@ -1,12 +1,18 @@
-"""`messina copy --follow` into a second Messina, and into a real Cassandra if there is one."""
+"""`messina copy --follow` into a second Messina, and into a real Cassandra if there is one.
 
+The tests of what only a standby can do are in `test_standby*.py`.
+"""
+
+import itertools
 import json
 import os
 import signal
 import time
+from contextlib import nullcontext
 
 import pytest
 from cassandra import InvalidRequest
+from pairs import as_release
 from test_copy import faulty, rows
 from workload import COLUMNS, repeating, statement
 
@@ -15,13 +21,20 @@ STRONG = "transactional_mode = 'full' AND tablets = {'min_tablet_count': 1}"
 SEED = int(os.environ.get("FOLLOW_SEED", "1"))
 
 
-@pytest.fixture(params=["messina", "cassandra"])
-def standby(request, connect, keyspace):
+@pytest.fixture(params=["messina", "release", "cassandra"])
+def kind(request):
+    """Only the first stores the positions itself. The second is a Messina that looks like release 0.5."""
+    return request.param
+
+
+@pytest.fixture
+def standby(request, kind, connect, keyspace):
     """The address and a session of a cluster, and whether it is Messina."""
-    is_messina = request.param == "messina"
+    is_messina = kind != "cassandra"
     address = request.getfixturevalue("target")[0] if is_messina else request.getfixturevalue("cassandra")
-    with connect(address) as session:
-        yield address, session, is_messina
+    disguised = faulty(address, lambda _: False, as_release) if kind == "release" else nullcontext(address)
+    with connect(address) as session, disguised as to:
+        yield to, session, is_messina
         session.execute(f"DROP KEYSPACE IF EXISTS {keyspace}")
 
 
@@ -115,19 +128,27 @@ def test_schema_changes_and_truncations_are_followed(follow, cql, standby, keysp
     )
     run.expect(f"{keyspace}.late: CDC is not enabled")
     cql(f"ALTER TABLE $late WITH {CDC}")
+    run.expect("the delay is")
     run.process.send_signal(signal.SIGUSR1)
-    output = run.end().text()
-    assert "Done: 3 tables, with no difference." in output and "the delay is" in output
+    assert "Done: 3 tables, with no difference." in run.end().text()
     assert len(rows(new, f"{keyspace}.old")) == 1
     described = "".join(row.create_statement for row in new.execute(f"DESCRIBE TABLE {keyspace}.t"))
     assert "by_again" in described and "gone" not in described
     assert ("cdc = {" in described) == is_messina
 
 
-def test_a_slow_copy_takes_turns_with_the_feed(follow, cql, target):
+@pytest.mark.parametrize("kind", ["messina", "release"])
+def test_a_slow_copy_takes_turns_with_the_feed(follow, cql, standby):
     cql(f"CREATE TABLE $t (k int PRIMARY KEY, v int) WITH cdc = {{'enabled': true, 'ttl': 8}} AND {STRONG}")
     cql(*(f"INSERT INTO $t (k, v) VALUES ({k}, 0)" for k in range(60)))
-    with faulty(target[0], lambda write: write <= 30 and time.sleep(0.2)) as proxy:
+    writes = itertools.count()
+
+    def delay(_):
+        if next(writes) < 40:
+            time.sleep(0.15)
+
+    # The writes to a standby are conditional, so they return a row.
+    with faulty(standby[0], delay, lambda body: b"[applied]" in body and delay(body)) as proxy:
         run = follow(proxy, "--page-size", "1")
         run.expect("goes on after the changes so far")
         cql("UPDATE $t SET v = 1 WHERE k IN (0, 1, 2, 3, 4, 5)", "DELETE FROM $t WHERE k IN (6, 7, 8, 9, 10, 11)")
@@ -135,26 +156,40 @@ def test_a_slow_copy_takes_turns_with_the_feed(follow, cql, target):
         assert "54 rows equal" in run.end().text()
 
 
-def test_a_filled_table_is_followed_while_it_waits_for_its_copy(follow, spawn, cql, address, target, keyspace, tmp_path):
+def test_a_filled_table_is_followed_while_it_waits_for_its_copy(follow, spawn, cql, address, kind, standby, keyspace, tmp_path):
+    to, new, _ = standby
+    plain = "copy", "--from", address, "--to", to, "--jobs", "1", keyspace
+    spawn(*plain).end()
     for name in "ab":
         cql(f"CREATE TABLE ${name} (k int PRIMARY KEY) WITH {CDC} AND {STRONG}", f"INSERT INTO ${name} (k) VALUES (1)")
-    spawn("copy", "--from", address, "--to", target[0], "--jobs", "1", keyspace).end()
+        cql(f"CREATE TABLE ${name} (k int PRIMARY KEY)", on=new)
+    spawn(*plain, "--only", "rows").end()
+
+    def begun():
+        if kind != "messina":
+            return len(positions(tmp_path))
+        try:
+            return sum(bool(row.position) for row in new.execute(f"SELECT position FROM {keyspace}.messina_standby"))
+        except InvalidRequest:
+            return 0
+
     # No copy ends before both tables have a position.
-    with faulty(target[0], lambda _: len(positions(tmp_path)) < 2) as proxy:
+    with faulty(to, lambda _: begun() < 2) as proxy:
         run = follow(proxy, "--only", "rows,compare")
-        run.until(lambda: len(positions(tmp_path)) == 2)
+        run.until(lambda: begun() == 2)
         cql("DELETE FROM $a WHERE k = 1", "DELETE FROM $b WHERE k = 1")
         run.process.send_signal(signal.SIGUSR1)
         output = run.end().text()
     assert output.count("0 rows equal") == 2 and "trying again" not in output
 
 
-def test_what_cannot_be_followed_is_explained(follow, spawn, cql, address, target, keyspace):
-    to, new = target
+def test_what_cannot_be_followed_is_explained(follow, spawn, cql, address, kind, standby, keyspace):
+    to, new, is_messina = standby
+    mode = f"AND {STRONG}" * is_messina
     cql(
         "CREATE TABLE $n (k int PRIMARY KEY, n counter)",
         "CREATE TABLE $off (k int PRIMARY KEY)",
-        f"CREATE TABLE $t (k int PRIMARY KEY) WITH cdc = {{'enabled': true, 'delta': 'keys', 'ttl': 999}} AND {STRONG}",
+        f"CREATE TABLE $t (k int PRIMARY KEY) WITH cdc = {{'enabled': true, 'delta': 'keys', 'ttl': 999}} {mode}",
         "INSERT INTO $t (k) VALUES (1)",
     )
     _, counters, off, keys = follow(to).end(1).text().splitlines()
@@ -166,15 +201,17 @@ def test_what_cannot_be_followed_is_explained(follow, spawn, cql, address, targe
     assert "Done: 3 tables" in spawn(*plain).end().text()
     once = to, "--exclude", f"{keyspace}.n,{keyspace}.off", "--until-caught-up", "--only", "schema,compare"
     assert "copied" not in follow(*once).end().text()
-    assert "belongs to a copy with --follow" in spawn(*plain).end(1).text()
+    if kind != "messina":
+        assert "belongs to a copy with --follow" in spawn(*plain).end(1).text()
 
-    cql("DROP TABLE $t", f"CREATE TABLE $t (k int PRIMARY KEY) WITH {CDC} AND {STRONG}", "INSERT INTO $t (k) VALUES (2)")
+    cql("DROP TABLE $t", f"CREATE TABLE $t (k int PRIMARY KEY, v int) WITH {CDC} {mode}", "INSERT INTO $t (k) VALUES (2)")
     assert "drop it on the target" in follow(*once).end(1).text()
     cql("DROP TABLE $t", on=new)
     assert "1 row equal" in follow(*once).end().text()
-    cql("ALTER TABLE $t ADD v int", "ALTER TABLE $t RENAME v TO w")
-    assert "has renamed it or one of its columns" in follow(*once).end(1).text()
-    cql("DROP TABLE $t", on=new)
+    cql("ALTER TABLE $t RENAME v TO w")
+    if kind != "messina":
+        assert "drop it on the target" in follow(*once).end(1).text()
+        cql("DROP TABLE $t", on=new)
     assert "1 row equal" in follow(*once).end().text()
     cql("ALTER TABLE $t WITH cdc = {'enabled': false}", enable)
     assert "followed by a gap" in follow(*once).end(1).text()

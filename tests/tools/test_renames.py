@@ -1,4 +1,4 @@
-"""Renames under paged reads, bind markers and a standby."""
+"""Renames under paged reads, bind markers and a follower with a state file. `test_standby_schema.py` has a standby."""
 
 import hashlib
 import itertools
@@ -9,6 +9,8 @@ import pytest
 from cassandra import DriverException, InvalidRequest, OperationTimedOut
 from cassandra.query import BatchStatement, SimpleStatement
 from conftest import TIMEOUT
+from pairs import as_release
+from test_copy import faulty
 
 OPTIONS = "cdc = {'enabled': true} AND transactional_mode = 'full' AND tablets = {'min_tablet_count': 1}"
 
@@ -20,14 +22,15 @@ def cql(session, keyspace):
 
 @pytest.fixture
 def follow(spawn, address, target, keyspace):
-    """Starts a standby, and waits until it has copied its table."""
+    """Starts a follower whose target cannot be a standby, and waits until it has copied its table."""
 
     def follow():
-        run = spawn("copy", "--from", address, "--to", target[0], "--follow", keyspace)
+        run = spawn("copy", "--from", address, "--to", proxy, "--follow", keyspace)
         run.expect("Following 1 of 1 table")
         return run
 
-    yield follow
+    with faulty(target[0], lambda _: False, as_release) as proxy:
+        yield follow
     target[1].execute(f"DROP KEYSPACE IF EXISTS {keyspace}")
 
 
@@ -203,14 +206,14 @@ def test_a_unique_index_follows_a_table_that_is_renamed_while_it_waits_for_a_nod
         assert "the unique index" in told.lower()
 
 
-def test_a_running_standby_stops_at_a_swap_of_columns(cql, follow):
+def test_a_follower_with_a_state_file_stops_at_a_swap_of_columns(cql, follow):
     cql(f"CREATE TABLE $t (p int PRIMARY KEY, a text, b text) WITH {OPTIONS}", "INSERT INTO $t (p, a, b) VALUES (1, 'a', 'b')")
     run = follow()
     cql("ALTER TABLE $t RENAME a TO x AND b TO a AND x TO b")
-    assert "has renamed it or one of its columns" in run.end(1).text()
+    assert "drop it on the target" in run.end(1).text()
 
 
-def test_a_standby_reports_the_indexes_that_a_renamed_table_lacks(cql, follow):
+def test_a_follower_with_a_state_file_reports_the_indexes_that_a_renamed_table_lacks(cql, follow):
     cql(f"CREATE TABLE $t (p int PRIMARY KEY, v int) WITH {OPTIONS}", "CREATE UNIQUE INDEX one ON $t (v)")
     run = follow()
     cql("ALTER TABLE $t RENAME TO u")
