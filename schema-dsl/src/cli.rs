@@ -14,14 +14,13 @@ use cql_client::Environment;
 use cql_suggest::did_you_mean;
 
 use crate::breaking::{self, Category};
-use crate::check::compile;
 use crate::cluster::{self, Action};
 use crate::codes;
 use crate::console::Console;
 use crate::diagnostic::{Diagnostic, has_errors, render};
 use crate::model::Model;
 use crate::source::{FileId, Sources};
-use crate::{codegen, cql, doc, fmt, git, graph, import, lsp, parse};
+use crate::{codegen, compile, cql, doc, fmt, git, graph, import, lsp, parse, statements};
 
 pub use crate::console::Outcome;
 
@@ -87,6 +86,7 @@ pub fn command() -> Command {
                 "Print the CQL that takes a cluster to the files (`messina schema` only)",
             )
             .arg(flag("check").help("Exit with status 1 if anything differs"))
+            .arg(against_flag().help("Warn of statements that break in this older version of the files: a path, or a git REVISION[:PATH]"))
             .args(cql_client::args()),
             with_paths(
                 "apply",
@@ -96,10 +96,8 @@ pub fn command() -> Command {
             .arg(wait_flag())
             .args(cql_client::args()),
             with_paths("breaking", "Report breaking changes since an older version").args([
-                path("against")
-                    .long("against")
-                    .value_name("OLD")
-                    .allow_hyphen_values(true)
+                against_flag()
+                    .required(true)
                     .help(
                         "The older version: a file, a directory, a git REVISION, or REVISION:PATH",
                     ),
@@ -133,6 +131,15 @@ pub fn command() -> Command {
                 .about("Print this message or the help of a command")
                 .arg(Arg::new("COMMAND").action(ArgAction::Append)),
         ])
+}
+
+fn against_flag() -> Arg {
+    Arg::new("against")
+        .long("against")
+        .value_name("OLD")
+        .value_parser(value_parser!(OsString))
+        .value_hint(ValueHint::AnyPath)
+        .allow_hyphen_values(true)
 }
 
 fn wait_flag() -> Arg {
@@ -264,6 +271,13 @@ fn dispatch(
             cluster::import(&names, arguments, console)
         }
         "plan" | "apply" => {
+            if name == "plan" && arguments.contains_id("against") {
+                let Some((sources, old, new)) = versions(arguments, console)? else {
+                    return Ok(Outcome::Impossible);
+                };
+                let broken = statements::broken(&old, &new, crate::Severity::Warning);
+                console.report(&sources, &broken)?;
+            }
             let action = match name {
                 "plan" => Action::Plan {
                     check: arguments.get_flag("check"),
@@ -329,9 +343,13 @@ fn check(arguments: &ArgMatches, console: &mut Console<'_>) -> io::Result<Outcom
     }
     if diagnostics.is_empty() {
         let counted = |count, noun| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
+        let statements = match model.statements.len() {
+            0 => String::new(),
+            count => format!(" and {}", counted(count, "statement")),
+        };
         writeln!(
             console.out,
-            "{} in {}, no problems found",
+            "{}{statements} in {}, no problems found",
             counted(model.tables.len(), "table"),
             counted(sources.len(), "file")
         )?;
@@ -440,18 +458,22 @@ fn import_file(arguments: &ArgMatches, console: &mut Console<'_>) -> io::Result<
     Ok(Outcome::of(&diagnostics))
 }
 
-fn compare(arguments: &ArgMatches, console: &mut Console<'_>) -> io::Result<Outcome> {
+/// The older and the newer model, with the sources of both; none after a report of why they cannot be compared.
+fn versions(
+    arguments: &ArgMatches,
+    console: &mut Console<'_>,
+) -> io::Result<Option<(Sources, Model, Model)>> {
     let new_paths = paths(arguments, "PATH");
     let (new_sources, new_found) = Sources::load(&new_paths);
     if !new_found.is_empty() {
         console.report(&new_sources, &new_found)?;
-        return Ok(Outcome::Impossible);
+        return Ok(None);
     }
     let old_sources = match older_version(required::<OsString>(arguments, "against"), &new_paths) {
         Ok(sources) => sources,
         Err(report) => {
             console.problems.write_all(report.as_bytes())?;
-            return Ok(Outcome::Impossible);
+            return Ok(None);
         }
     };
     // One set of sources, so that a finding can point into both versions.
@@ -485,14 +507,22 @@ fn compare(arguments: &ArgMatches, console: &mut Console<'_>) -> io::Result<Outc
     let ((old, old_errors), (new, new_errors)) = (model(&old_ids), model(&new_ids));
     if has_errors(&old_errors) || has_errors(&new_errors) {
         console.report(&sources, &[new_errors, old_errors].concat())?;
-        return Ok(Outcome::Impossible);
+        return Ok(None);
     }
+    Ok(Some((sources, old, new)))
+}
+
+fn compare(arguments: &ArgMatches, console: &mut Console<'_>) -> io::Result<Outcome> {
+    let Some((sources, old, new)) = versions(arguments, console)? else {
+        return Ok(Outcome::Impossible);
+    };
     let level = *required(arguments, "level");
-    let findings = if arguments.get_flag("frozen") {
+    let mut findings = if arguments.get_flag("frozen") {
         breaking::compare_frozen(&old, &new, level)
     } else {
         breaking::compare(&old, &new, level)
     };
+    findings.extend(statements::compare(&old, &new, level));
     console.report(&sources, &findings)?;
     if findings.is_empty() {
         writeln!(console.out, "no breaking changes")?;

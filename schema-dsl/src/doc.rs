@@ -8,6 +8,7 @@ use crate::model::{
     View,
 };
 use crate::options::{OptionValue, Options};
+use crate::statements::Planner;
 use crate::{cql, definition};
 
 /// One page for all tables and types, with a list of contents.
@@ -65,6 +66,7 @@ pub fn markdown(model: &Model) -> String {
         enum_section(enumeration, &mut out);
     }
     function_sections(model, &mut out);
+    statement_sections(model, &mut out);
     annotation_section(model, &mut out);
     out
 }
@@ -80,6 +82,24 @@ fn function_sections(model: &Model, out: &mut String) {
         let statement = cql::function(&function, "", "");
         let fence = backticks_around(&statement, 3);
         out.push_str(&format!("\n{fence}sql\n{statement};\n{fence}\n"));
+    }
+}
+
+fn statement_sections(model: &Model, out: &mut String) {
+    if model.statements.is_empty() {
+        return;
+    }
+    out.push_str("\n# Statements\n");
+    let planner = Planner::new(model);
+    for statement in &model.statements {
+        out.push_str(&format!("\n## {}\n", code(&statement.full_name())));
+        paragraph(&statement.doc, out);
+        if let Ok(typed) = planner.declared(statement) {
+            for (language, text) in [("text", typed.signature(statement)), ("sql", typed.cql)] {
+                let fence = backticks_around(&text, 3);
+                out.push_str(&format!("\n{fence}{language}\n{text}\n{fence}\n"));
+            }
+        }
     }
 }
 

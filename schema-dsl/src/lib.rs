@@ -9,6 +9,7 @@
 //!                    │                                          ├─ cql       DDL
 //!                    └──────── fmt ─► text                      ├─ doc       Markdown
 //!                                                               ├─ graph     DOT
+//!                                                               ├─ statements  types of declared CQL
 //!                                                               ├─ breaking  old model against new
 //!  DESCRIBE output ─ import ─► definition::Schema ─┬────────────┴─ plan      CQL from one to the other
 //!                                                  └─► text
@@ -38,6 +39,8 @@ pub mod import;
 
 pub mod plan;
 
+pub mod statements;
+
 #[cfg(feature = "cli")]
 pub mod cli;
 
@@ -53,11 +56,13 @@ mod cluster;
 #[cfg(feature = "cli")]
 mod console;
 
+pub use statements::compile;
+
 #[doc(hidden)]
 pub use schema_compiler::diff;
 
 #[doc(inline)]
 pub use schema_compiler::{
-    Diagnostic, Severity, Sources, ast, breaking, build, check, codegen, codes, compile,
+    Diagnostic, Severity, Sources, ast, breaking, build, check, codegen, codes,
     definition, diagnostic, fmt, lex, model, names, options, parse, source,
 };

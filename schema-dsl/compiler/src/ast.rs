@@ -30,6 +30,8 @@ pub enum Item {
     Enum(Enum),
     /// `function shop.twice(n int) returns int { ... }`, `aggregate shop.total(int) stype int { ... }`
     Function(Function),
+    /// `statement shop.user(id) $$ SELECT ... $$`
+    Statement(Statement),
 }
 
 /// Which of the two kinds a remark is.
@@ -524,4 +526,32 @@ impl Function {
             ["function", "returns"]
         }
     }
+}
+
+/// See [`Item::Statement`].
+#[derive(Clone, Debug)]
+pub struct Statement {
+    /// Documentation and comments around it.
+    pub margin: Margin,
+    /// Keyspace and name.
+    pub name: QualifiedName,
+    /// Between the parentheses.
+    pub parameters: Vec<Parameter>,
+    /// `@scans`, `@filters`, `@idempotent`
+    pub attributes: Vec<Attribute>,
+    /// What stands between the `$$`.
+    pub cql: String,
+    /// Where that stands.
+    pub cql_span: Span,
+}
+
+/// `id`, `note? @unset`
+#[derive(Clone, Debug)]
+pub struct Parameter {
+    /// The name of its bind markers.
+    pub name: Name,
+    /// A question mark follows the name.
+    pub is_nullable: bool,
+    /// `@unset`
+    pub attributes: Vec<Attribute>,
 }

@@ -14,6 +14,7 @@ mod keyspaces;
 mod masks;
 mod partitioner;
 mod resolve;
+mod statements;
 mod system_attributes;
 mod tables;
 mod types;
@@ -63,6 +64,7 @@ pub fn check(files: &[ast::File]) -> (Model, Vec<Diagnostic>) {
         }
     }
     former_names::check(&mut checker, &items);
+    statements::check(&mut checker, &items);
     checker.unused_types();
     (checker.model, checker.diagnostics)
 }

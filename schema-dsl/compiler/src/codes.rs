@@ -2,7 +2,7 @@
 //!
 //! Codes are stable: one is never reused for another finding.
 //! `S00` text and grammar, `S01` names, `S02` tables, `S03` types, `S04` history, `S05` generated code,
-//! `S06` indexes and views, `S07` clusters, `S08` functions;
+//! `S06` indexes and views, `S07` clusters, `S08` functions, `S09` statements;
 //! `B1` to `B4` are differences between two versions, by what they break: disk, wire, API, documents.
 
 use std::fmt;
@@ -128,6 +128,10 @@ codes! {
     B213 "WIRE: a table or column was renamed"
         "Its data stays, but statements that use the former name fail.\n\
          Deploy the clients together with the rename, and check with `--level disk`."
+    B214 "WIRE: a declared statement breaks"
+        "Applications that were built from the older files still run it. With the new schema it fails, takes or returns\n\
+         other types, or begins to scan or filter.\n\
+         Deploy applications that no longer need it first, and change the schema afterwards."
     B301 "API: an optional value has become mandatory"
         "Old rows lack it, so reading them becomes a data error; code that passes `Option` no longer compiles.\n\
          Keep the `?`."
@@ -155,6 +159,9 @@ codes! {
     B309 "API: frozen code changed"
         "With `--frozen`: the generated types and functions of a release keep their names, fields and order.\n\
          Restore the declaration, and put what is new into an `@extension` column or a new table."
+    B310 "API: a statement was removed, or has other parameters or results"
+        "Code that calls its generated function must change.\n\
+         Change the callers in the same commit, and check with `--level wire`."
     B401 "DOC: documentation was removed"
         "It also disappears from `system_schema.tables.comment`.\n\
          Restore it, or replace it."
@@ -168,7 +175,8 @@ codes! {
          \x20   partition  id   uuid\n\
          \x20   column     name text?   /// documentation"
     S0004 "an unknown item"
-        "A file holds `table`, `view`, `tuple`, `enum`, `type`, `keyspace` and `retired table`."
+        "A file holds `table`, `view`, `tuple`, `enum`, `type`, `function`, `aggregate`, `statement`, `keyspace`\n\
+         and `retired table`."
     S0005 "an unknown table member"
         "Table members start with `home`, `id`, `partitioner`, `options`, `partition`, `clustering`, `static`,\n\
          `column`, `retired` or `index`; those of a view with `where`, `options`, `partition`, `clustering` or `column`."
@@ -315,7 +323,8 @@ codes! {
         "`@since(n)` names the version that introduced something; versions count from 1."
     S0402 "an unknown attribute"
         "Attributes are `@since(n)`, `@renamed_from`, `@comment` and `@security_label`, `@writable` and `@companion` for tables,\n\
-         and `@extension`, `@on_disk`, `@check`, `@ttl` and masks such as `@mask_default` for columns."
+         and `@extension`, `@on_disk`, `@check`, `@ttl` and masks such as `@mask_default` for columns.\n\
+         A statement takes `@scans`, `@filters` and `@idempotent`, and its parameters take `@unset`."
     S0403 "the name of a retired column"
         "A retired name stays reserved: old nodes, backups and files still use it with its old meaning."
     S0405 "the name of a retired table"
@@ -337,6 +346,12 @@ codes! {
     S0503 "something that generated code ignores"
         "Generated code knows `gc_grace`, `default_ttl`, `caching` and `comment`, but no other option, index, view, mask,\n\
          constraint or TTL column."
+    S0504 "a name that generated code cannot have"
+        "`generate` spells each name in the style of its language, so `userId` and `user_id` become the same name,\n\
+         and a name without a letter or digit becomes none. Rename one, or use `AS` in a statement."
+    S0505 "a type that a driver cannot carry"
+        "`generate` refuses a type whose values the driver of that language would change or could not read.\n\
+         Choose another type, or leave the file with that table out of the command."
     S0601 "an unknown column or table"
         "An index names a column of its table; a view names a table of its keyspace, and columns of that table."
     S0602 "an index is declared twice"
@@ -373,6 +388,20 @@ codes! {
          \x20   aggregate shop.total(int) stype int { sfunc = plus, initcond = 0 }"
     S0802 "a function or parameter is declared twice"
         "Functions and aggregates of one name must differ in the types of their parameters."
+    S0901 "a statement or parameter is declared twice"
+        "The names of statements are unique in their keyspace, and those of parameters in their statement."
+    S0902 "a statement that cannot be prepared"
+        "The CQL of a statement is parsed and planned against the files with the code of the server, and the message is\n\
+         the server's. It is one SELECT, INSERT, UPDATE, DELETE, BATCH or TRANSACTION on tables of the files:\n\
+         \x20   statement shop.user(id) $$ SELECT name FROM users WHERE id = :id $$"
+    S0903 "the parameters of a statement"
+        "The parentheses list each `:name` of the CQL, and all markers of one name have one type.\n\
+         `note?` may be null, and `note @unset` may be left unset, where the server and the column allow it."
+    S0904 "a statement that scans or filters"
+        "Its cost grows with the table and not with its result, so it must say so: `@scans` if neither a partition key\n\
+         nor an index narrows it, and `@filters` if it reads rows in order to test them."
+    S0905 "two result columns of one name"
+        "Generated code has a field for each column of a result. Rename one with `AS`."
 }
 
 #[cfg(test)]

@@ -7,8 +7,8 @@
 
 use crate::ast::{
     Attribute, Block, Column, Enum, EnumValue, Field, File, Function, Index, Item, Margin, Member,
-    Name, Order, QualifiedName, Remark, RemarkKind, Setting, TypeArgument, TypeExpr, Value, View,
-    ViewMember,
+    Name, Order, QualifiedName, Remark, RemarkKind, Setting, Statement, TypeArgument, TypeExpr,
+    Value, View, ViewMember,
 };
 use crate::names::{self, dsl_text as quoted};
 
@@ -144,6 +144,7 @@ impl Printer {
                 );
             }
             Item::Function(function) => self.function(function),
+            Item::Statement(statement) => self.statement(statement),
             Item::Enum(enumeration) => self.enumeration(enumeration),
         }
     }
@@ -167,6 +168,24 @@ impl Printer {
             function_row,
             Blank::Dropped,
         );
+    }
+
+    /// The CQL stays as it is. Parameters that do not fit into the head get a line each.
+    fn statement(&mut self, statement: &Statement) {
+        self.remarks(&statement.margin.lead, Blank::Dropped);
+        let parameters = Vec::from_iter(statement.parameters.iter().map(|one| {
+            let mark = if one.is_nullable { "?" } else { "" };
+            format!("{}{mark}{}", name(&one.name), attributes(&one.attributes))
+        }));
+        let open = format!("statement {}(", qualified(&statement.name));
+        let close = format!("){} $$", attributes(&statement.attributes));
+        let mut head = format!("{open}{}{close}", parameters.join(", "));
+        if head.chars().count() > LINE_CHARS_MAX && !parameters.is_empty() {
+            let lines = parameters.iter().map(|one| format!("{INDENT}{one},\n"));
+            head = format!("{open}\n{}{close}", String::from_iter(lines));
+        }
+        let trailing = behind(&statement.margin);
+        self.line(&format!("{head}{}$${trailing}", statement.cql));
     }
 
     fn view(&mut self, view: &View) {

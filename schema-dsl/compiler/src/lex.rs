@@ -26,6 +26,8 @@ pub enum Kind {
     Uuid(String),
     /// A name or text between quotes, without them.
     Quoted(String),
+    /// The CQL of a statement, without the `$$` around it.
+    Cql(String),
     /// One of `{ } ( ) < > , = ? : . @ *`.
     Punct(char),
     /// `/// text`, without the slashes and one blank.
@@ -44,6 +46,7 @@ impl Kind {
             Self::Number(number) => format!("`{number}`"),
             Self::Uuid(uuid) => format!("`{uuid}`"),
             Self::Quoted(text) => format!("\"{text}\""),
+            Self::Cql(_) => "text between `$$`".to_owned(),
             Self::Punct(c) => format!("`{c}`"),
             Self::Doc(_) => "a doc comment".to_owned(),
             Self::Comment(_) => "a comment".to_owned(),
@@ -170,14 +173,19 @@ fn bad_token<'a>(
     after
 }
 
-/// `$$text$$`, which may have several lines. It must follow `body =`, because `$` is a letter elsewhere.
+/// `$$text$$`, which may have several lines. It must follow `body =` or the head of a statement, because `$` is a letter elsewhere.
 fn body<'a>(before: &[Token], input: &'a str) -> Option<(&'a str, Kind)> {
-    let [name, sign] = before.last_chunk()?;
-    if sign.kind != Kind::Punct('=') || !matches!(&name.kind, Kind::Word(word) if word == "body") {
-        return None;
-    }
-    let (text, rest) = input.strip_prefix("$$")?.split_once("$$")?;
-    Some((rest, Kind::Quoted(text.to_owned())))
+    let inside = input.strip_prefix("$$")?;
+    let mut kinds = (before.iter().rev().map(|token| &token.kind))
+        .filter(|kind| !matches!(kind, Kind::Comment(_)));
+    let (last, previous) = (kinds.next()?, kinds.next()?);
+    let kind = match (previous, last) {
+        (Kind::Word(word), Kind::Punct('=')) if word == "body" => Kind::Quoted,
+        (_, Kind::Punct(')')) | (Kind::Punct('@'), Kind::Word(_)) => Kind::Cql,
+        _ => return None,
+    };
+    let (text, rest) = inside.split_once("$$")?;
+    Some((rest, kind(text.to_owned())))
 }
 
 fn token(input: &str) -> IResult<&str, Kind> {

@@ -3,6 +3,7 @@
 mod annotations;
 mod derived;
 mod functions;
+mod statements;
 mod types;
 
 use std::collections::BTreeMap;
@@ -19,6 +20,7 @@ use crate::source::Span;
 pub use annotations::{Annotated, AnnotationKind, Annotations};
 pub use derived::{Condition, Constraint, Index, IndexPart, Mask, View, ViewColumn};
 pub use functions::{Aggregate, Function, FunctionKind, Scalar};
+pub use statements::{Parameter, Statement};
 pub use types::{Form, Native, Type};
 
 /// Everything that the files of a run declare, in the order in which they declare it.
@@ -38,6 +40,8 @@ pub struct Model {
     pub views: Vec<View>,
     /// Functions, and behind them aggregates.
     pub functions: Vec<Function>,
+    /// Named CQL statements.
+    pub statements: Vec<Statement>,
     /// Comments and security labels.
     pub annotations: Annotations,
     /// Tables that once were.
@@ -422,8 +426,15 @@ impl Model {
         })
     }
 
+    /// Is the table strongly consistent, by its own option or by that of its keyspace?
+    pub fn is_strongly_consistent(&self, table: &Table) -> bool {
+        let keyspace = self.keyspace(&table.keyspace);
+        table.options.transactional_mode().is_some()
+            || keyspace.is_some_and(|keyspace| keyspace.is_strongly_consistent)
+    }
+
     /// A view as readers see it.
-    pub(crate) fn view_as_table(&self, view: &View) -> Option<Table> {
+    pub fn view_as_table(&self, view: &View) -> Option<Table> {
         let base = self.table(&view.keyspace, &view.base)?;
         let named = view.columns.iter().filter_map(|column| {
             let source = base.column(&column.name)?;

@@ -38,6 +38,15 @@ const OPTIONAL: [&[&str]; 6] = [
     &["security", "label"],
 ];
 
+/// How the statements begin that files can declare.
+const ABOUT_ROWS: [&[&str]; 5] = [
+    &["select"],
+    &["insert"],
+    &["update"],
+    &["delete"],
+    &["begin", "transaction"],
+];
+
 pub(super) fn read(file: FileId, text: &str, tokens: &[Token]) -> (Schema, Vec<Diagnostic>) {
     let mut reader = Reader {
         file,
@@ -64,8 +73,17 @@ pub(super) fn read(file: FileId, text: &str, tokens: &[Token]) -> (Schema, Vec<D
             continue;
         }
         if !is_imported {
-            let message = "this statement has no equivalent in the schema DSL";
-            let help = "keyspaces, types, functions, tables, indexes and views are imported; anything else is skipped";
+            let (message, help) = if ABOUT_ROWS.iter().any(|words| starts_with(tokens, words)) {
+                (
+                    "this statement is not imported, because it has no name",
+                    "to have it checked, declare it: `statement keyspace.name(parameters) $$ ... $$`",
+                )
+            } else {
+                (
+                    "this statement has no equivalent in the schema DSL",
+                    "keyspaces, types, functions, tables, indexes and views are imported; anything else is skipped",
+                )
+            };
             reader.warn(codes::S0004, first.span, message, help);
             continue;
         }

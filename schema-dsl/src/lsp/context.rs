@@ -21,7 +21,7 @@ pub(super) struct Context {
 }
 
 impl Context {
-    /// None in a comment.
+    /// None in a comment, and in the CQL of a statement.
     pub(super) fn at(file: FileId, text: &str, offset: usize) -> Option<Self> {
         let at = u32::try_from(offset).ok()?;
         let mut context = Self {
@@ -51,6 +51,8 @@ impl Context {
                     return None;
                 }
                 Kind::Doc(_) | Kind::Comment(_) | Kind::End => continue,
+                Kind::Cql(_) if at < token.span.end => return None,
+                Kind::Cql(_) => "$$".to_owned(),
                 Kind::Punct(_) if token.span.start == at => break,
                 Kind::Punct(sign) => sign.to_string(),
                 Kind::Word(word) | Kind::Number(word) | Kind::Uuid(word) | Kind::Quoted(word) => {

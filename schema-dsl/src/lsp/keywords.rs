@@ -36,6 +36,10 @@ pub(super) const ITEMS: Words = &[
         "An aggregate: `aggregate shop.total(int) stype int { sfunc = plus, initcond = 0 }`.",
     ),
     (
+        "statement",
+        "A named CQL statement: `statement shop.user(id) $$ SELECT * FROM users WHERE id = :id $$`.",
+    ),
+    (
         "retired",
         "Reserves the name of a removed table: `retired table shop.orders`.",
     ),
@@ -156,6 +160,23 @@ pub(super) const TABLE_ATTRIBUTES: Words = &[
         "A row in the companion space of each table, which no schema lists.",
     ),
 ];
+
+pub(super) const STATEMENT_ATTRIBUTES: Words = &[
+    (
+        "scans",
+        "Neither a partition key nor an index narrows the statement.",
+    ),
+    ("filters", "The statement needs `ALLOW FILTERING`."),
+    (
+        "idempotent",
+        "A driver may send the statement again after an unknown outcome.",
+    ),
+];
+
+pub(super) const PARAMETER_ATTRIBUTES: Words = &[(
+    "unset",
+    "The parameter may be left unset, which keeps the stored value.",
+)];
 
 pub(super) const COLUMN_ATTRIBUTES: Words = &[
     SINCE,

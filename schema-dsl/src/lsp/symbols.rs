@@ -1,5 +1,7 @@
 //! What may stand at a cursor. Completion lists it; hover and go to definition pick the one that does stand there.
 
+use std::cell::LazyCell;
+
 use gen_lsp_types::CompletionItemKind as Kind;
 
 use super::context::Context;
@@ -11,6 +13,7 @@ use crate::model::{
 use crate::names;
 use crate::options::{OPTIONS, OptionKind};
 use crate::source::Span;
+use crate::statements::Planner;
 
 /// A keyword, or something that the files declare.
 pub(super) struct Symbol {
@@ -132,9 +135,8 @@ fn in_head(model: &Model, head: &[&str]) -> Vec<Symbol> {
     match head {
         [] => words(Kind::Keyword, keywords::ITEMS),
         ["retired"] => vec![Symbol::word(Kind::Keyword, "table", "")],
-        ["table" | "type" | "view" | "function" | "aggregate"] | ["retired", "table"] => {
-            model.keyspaces.iter().map(keyspace).collect()
-        }
+        ["table" | "type" | "view" | "function" | "aggregate" | "statement"]
+        | ["retired", "table"] => model.keyspaces.iter().map(keyspace).collect(),
         ["view", _, ".", _] => words(Kind::Keyword, keywords::OF),
         ["view", keyspace, ".", _, "of"] => model
             .tables
@@ -144,6 +146,10 @@ fn in_head(model: &Model, head: &[&str]) -> Vec<Symbol> {
             .collect(),
         ["table", .., "@"] => words(Kind::Property, keywords::TABLE_ATTRIBUTES),
         ["keyspace" | "type", .., "@"] => words(Kind::Property, keywords::ANNOTATIONS),
+        ["statement", .., "@"] if head.contains(&")") => {
+            words(Kind::Property, keywords::STATEMENT_ATTRIBUTES)
+        }
+        ["statement", .., "@"] => words(Kind::Property, keywords::PARAMETER_ATTRIBUTES),
         ["function", .., ")"] => vec![Symbol::word(Kind::Keyword, "returns", "")],
         ["aggregate", .., ")"] => vec![Symbol::word(Kind::Keyword, "stype", "")],
         ["function", keyspace, .., "returns" | "<"]
@@ -301,6 +307,7 @@ pub(super) fn declared(model: &Model) -> Vec<Symbol> {
         }));
     }
     all.extend(model.functions.iter().map(|one| function(model, one)));
+    all.extend(statements(model));
     for ty in &model.enums {
         all.push(enumeration(ty));
         all.extend(ty.values.iter().map(|value| {
@@ -315,6 +322,16 @@ pub(super) fn declared(model: &Model) -> Vec<Symbol> {
         }));
     }
     all
+}
+
+/// With their types, where they have no errors.
+fn statements(model: &Model) -> impl Iterator<Item = Symbol> {
+    let planner = LazyCell::new(|| Planner::new(model));
+    model.statements.iter().map(move |one| {
+        let typed = planner.declared(one).map(|typed| typed.signature(one));
+        let signature = typed.unwrap_or_else(|_| format!("statement {}", one.full_name()));
+        Symbol::declared(Kind::Function, &one.name, signature, &one.doc, one.span)
+    })
 }
 
 /// Those that an aggregate or a mask can name.

@@ -63,6 +63,35 @@ fn outputs_are_printed_only_without_errors() {
 }
 
 #[test]
+fn breaking_and_plan_name_the_statements_that_break() {
+    let [old, new] = ["old", "new"].map(|name| data(&format!("breaking/statements/{name}.tables")));
+    let (outcome, out, _) = command(&["check", &new]);
+    assert_eq!(
+        (outcome, out.as_str()),
+        (
+            Outcome::Fine,
+            "3 tables and 3 statements in 1 file, no problems found\n"
+        )
+    );
+    let finding = "[B214]: WIRE: the statement `shop.card` fails: Undefined column name fax";
+    for (name, severity) in [("breaking", "error"), ("plan", "warning")] {
+        let (_, _, problems) = command(&[name, "--against", &old, &new]);
+        assert!(
+            problems.contains(&format!("{severity}{finding}")),
+            "{problems}"
+        );
+        assert!(!problems.contains("`shop.tag`"), "{problems}");
+    }
+    // A plan for files whose own statements fail ends before it needs a cluster.
+    let (outcome, _, problems) = command(&["plan", &data("check/statements.tables")]);
+    assert_eq!(outcome, Outcome::Found);
+    assert!(
+        problems.contains("`library.column` cannot be prepared"),
+        "{problems}"
+    );
+}
+
+#[test]
 fn breaking_compares_by_level() {
     let (old, new) = (
         data("breaking/wire_api_doc/old.tables"),

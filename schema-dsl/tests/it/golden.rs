@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use goldenfile::Mint;
 use schema_dsl::breaking::{self, Category};
 use schema_dsl::diagnostic::{has_errors, render};
+use schema_dsl::statements::{self, Planner};
 use schema_dsl::{Sources, codegen, compile, cql, doc, fmt, graph, import, parse};
 
 fn data(folder: &str) -> PathBuf {
@@ -115,7 +116,7 @@ fn layout() {
 /// Layout changes nothing else: not the meaning, not a comment, and not what is in layout already.
 #[test]
 fn layout_keeps_everything() {
-    let folders = ["fmt", "generate", "check", "keyspace"];
+    let folders = ["fmt", "generate", "check", "keyspace", "statements"];
     for path in folders.iter().flat_map(|folder| files(folder, "tables")) {
         let (name, text) = read(&path);
         let mut sources = Sources::new();
@@ -199,6 +200,45 @@ fn keyspaces() {
     }
 }
 
+/// The text for drivers must have the types of the declared one, with any keyspace in use.
+#[test]
+fn typed_statements() {
+    let path = data("statements/shop.tables");
+    let (name, text) = read(&path);
+    let mut sources = Sources::new();
+    sources.add(name, text);
+    let (model, found) = compile(&sources);
+    assert!(found.is_empty(), "{}", render(&sources, &found));
+    let planner = Planner::new(&model);
+    let all = model.statements.iter().map(|statement| {
+        let typed = planner.declared(statement).unwrap();
+        let again = planner
+            .type_cql("other", &format!("\n{}", typed.cql))
+            .unwrap();
+        assert_eq!((&again.cql, &again.columns), (&typed.cql, &typed.columns));
+        assert_eq!(again.parameters.len(), typed.binds.len());
+        let signature = typed.signature(statement);
+        let (kind, binds) = (typed.kind, &typed.binds);
+        format!("{signature}\n{kind:?}, binds {binds:?}\n{}\n", typed.cql)
+    });
+    golden(
+        &path.with_extension("typed"),
+        &Vec::from_iter(all).join("\n"),
+    );
+    assert!(
+        doc::markdown(&model)
+            .contains("## `shop.order`\n\nOne order.\n\n```text\nstatement shop.order(number int,")
+    );
+
+    let insert = "INSERT INTO orders (customer, number, note) VALUES (?, ?, ?)";
+    let parameters = planner.type_cql("shop", insert).unwrap().parameters;
+    let found = Vec::from_iter(parameters.iter().map(|one| (&*one.name, one.is_nullable)));
+    assert_eq!(
+        found,
+        [("customer", false), ("number", false), ("note", true)]
+    );
+}
+
 #[test]
 fn what_breaks() {
     let mut cases: Vec<PathBuf> = std::fs::read_dir(data("breaking"))
@@ -220,8 +260,10 @@ fn what_breaks() {
             schema_dsl::check::check(&[parse::parse(id, &text).0]).0
         };
         let (new, old) = (model("new.tables"), model("old.tables"));
-        let found = breaking::compare(&old, &new, Category::Wire);
+        let mut found = breaking::compare(&old, &new, Category::Wire);
+        found.extend(statements::compare(&old, &new, Category::Wire));
         golden(&case.join("findings"), &render(&sources, &found));
+        assert!(statements::compare(&old, &old, Category::Doc).is_empty());
         assert!(breaking::compare(&new, &new, Category::Doc).is_empty());
     }
 }
@@ -325,7 +367,12 @@ fn imported() {
 /// Whatever is cut off or left out, there is an answer, and its spans lie in the text.
 #[rstest::rstest]
 fn broken_text_is_reported_and_never_panics(
-    #[values("generate/tablets.tables", "keyspace/functions.tables")] path: &str,
+    #[values(
+        "generate/tablets.tables",
+        "keyspace/functions.tables",
+        "breaking/statements/old.tables"
+    )]
+    path: &str,
 ) {
     let (_, text) = read(&data(path));
     let words: Vec<(usize, usize)> = text

@@ -125,3 +125,14 @@ fn a_keyspace_without_replication_is_not_local() {
         "{found:?}"
     );
 }
+
+#[test]
+fn a_query_is_skipped_with_the_advice_to_declare_it() {
+    let script = format!("{START} SELECT * FROM t WHERE p = ?;");
+    let (_, found) = import::import(Sources::new().add("a.cql", &script), &script);
+    let help = Vec::from_iter(found.iter().flat_map(|one| &one.help));
+    assert!(
+        matches!(help.as_slice(), [only] if only.contains("`statement keyspace.name(")),
+        "{found:?}"
+    );
+}

@@ -494,6 +494,33 @@ fn every_word_that_starts_a_declaration_is_offered() {
 }
 
 #[test]
+fn statements_are_typed_while_they_are_written() {
+    let mut editor = Editor::new();
+    let text = format!(
+        "{ORDERS}/// Its stage.\nstatement shop.sta|ges(id) $$\n  SELECT stage FROM orders WHERE id = :id\n$$\n"
+    );
+    assert_eq!(
+        editor.at("hover", &text)["contents"]["value"],
+        "    statement shop.stages(id uuid) @idempotent\n    returns rows (stage Stage)\n\nIts stage."
+    );
+    let uri = editor.uri("new.tables");
+    editor.change(
+        &uri,
+        &text.replace('|', "").replace("SELECT stage", "SELECT stag"),
+    );
+    assert_eq!(editor.codes(&uri), ["S0902"]);
+    let line = ORDERS.lines().count() + 2;
+    let start = json!({ "line": line, "character": 9 });
+    assert_eq!(editor.diagnostics[&uri][0]["range"]["start"], start);
+    for (head, first) in [
+        ("statement shop.s(a @|", "unset"),
+        ("statement shop.s(a) @|", "scans"),
+    ] {
+        assert_eq!(editor.at("completion", head)[0]["label"], first);
+    }
+}
+
+#[test]
 fn hover_shows_declarations_with_their_documentation() {
     let mut editor = Editor::new();
     for (word, shown) in [

@@ -15,7 +15,11 @@ pub(super) fn check(checker: &mut Checker, items: &[&Item]) {
             }
             Item::Type(written) | Item::Tuple(written) => fields(checker, written),
             Item::Table(written) => table(checker, written),
-            Item::View(_) | Item::RetiredTable(_) | Item::Enum(_) | Item::Function(_) => {}
+            Item::View(_)
+            | Item::RetiredTable(_)
+            | Item::Enum(_)
+            | Item::Function(_)
+            | Item::Statement(_) => {}
         }
     }
 }

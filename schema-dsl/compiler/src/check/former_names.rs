@@ -37,7 +37,8 @@ pub(super) fn check(checker: &mut Checker, items: &[&Item]) {
             | Item::Type(_)
             | Item::Tuple(_)
             | Item::Enum(_)
-            | Item::Function(_) => {
+            | Item::Function(_)
+            | Item::Statement(_) => {
                 continue;
             }
         };

@@ -24,6 +24,7 @@ impl Checker {
                 | Item::Table(_)
                 | Item::View(_)
                 | Item::Function(_)
+                | Item::Statement(_)
                 | Item::RetiredTable(_) => {
                     continue;
                 }
@@ -88,7 +89,11 @@ impl Checker {
                     self.model.user_types.push(fields);
                 }
                 Item::Enum(_) | Item::Tuple(_) | Item::Type(_) | Item::Function(_) => {}
-                Item::Keyspace(_) | Item::Table(_) | Item::View(_) | Item::RetiredTable(_) => {}
+                Item::Keyspace(_)
+                | Item::Table(_)
+                | Item::View(_)
+                | Item::RetiredTable(_)
+                | Item::Statement(_) => {}
             }
         }
         self.reject_recursion();

@@ -4,8 +4,8 @@ use cql_suggest::did_you_mean;
 
 use super::parser::{ITEM_KEYWORDS, Parsed, Parser, Skip};
 use crate::ast::{
-    Block, Enum, EnumValue, Field, Fields, File, Function, Item, Keyspace, Margin, Name,
-    QualifiedName, RemarkKind, RetiredTable, Setting, Table, Value, View,
+    Block, Enum, EnumValue, Field, Fields, File, Function, Item, Keyspace, Margin, Name, Parameter,
+    QualifiedName, RemarkKind, RetiredTable, Setting, Statement, Table, Value, View,
 };
 use crate::codes;
 use crate::diagnostic::Diagnostic;
@@ -56,7 +56,7 @@ impl Parser {
                     self.report(Diagnostic::error(codes::S0006, token.span, message).help("remove it"));
                     Err(Skip)
                 }
-                _ => self.fail("expected an item", "items begin with `table`, `view`, `tuple`, `enum`, `type`, `function`, `aggregate`, `keyspace` or `retired table`"),
+                _ => self.fail("expected an item", "items begin with `table`, `view`, `tuple`, `enum`, `type`, `function`, `aggregate`, `statement`, `keyspace` or `retired table`"),
             };
         };
         let mut item = match keyword.as_str() {
@@ -68,12 +68,13 @@ impl Parser {
             "tuple" => Item::Tuple(self.tuple()?),
             "enum" => Item::Enum(self.enumeration()?),
             "function" | "aggregate" => Item::Function(self.function(keyword == "aggregate")?),
+            "statement" => Item::Statement(self.statement()?),
             unknown => {
                 let message = format!("unknown item `{unknown}`");
                 self.report(
                     Diagnostic::error(codes::S0004, token.span, message)
                         .did_you_mean(did_you_mean(unknown, ITEM_KEYWORDS))
-                        .help("items are `table`, `view`, `tuple`, `enum`, `type`, `function`, `aggregate`, `keyspace` and `retired table`"),
+                        .help("items are `table`, `view`, `tuple`, `enum`, `type`, `function`, `aggregate`, `statement`, `keyspace` and `retired table`"),
                 );
                 return Err(Skip);
             }
@@ -86,6 +87,7 @@ impl Parser {
             Item::Keyspace(keyspace) => &mut keyspace.margin,
             Item::Type(fields) | Item::Tuple(fields) => &mut fields.margin,
             Item::Function(function) => &mut function.margin,
+            Item::Statement(statement) => &mut statement.margin,
             Item::Enum(enumeration) => &mut enumeration.margin,
         };
         *place = margin;
@@ -181,6 +183,43 @@ impl Parser {
             parameters,
             ty,
             block,
+        })
+    }
+
+    fn statement(&mut self) -> Parsed<Statement> {
+        let hint = "write `statement shop.user(id) $$ SELECT * FROM users WHERE id = :id $$`";
+        self.bump();
+        let name = self.qualified_name("a statement")?;
+        self.expect('(', " and the parameters", hint)?;
+        let mut parameters = Vec::new();
+        while !self.is_punct(')') {
+            parameters.push(Parameter {
+                name: self.name("the name of a parameter")?,
+                is_nullable: self.eat('?').is_some(),
+                attributes: self.attributes()?,
+            });
+            if self.eat(',').is_none() {
+                break;
+            }
+        }
+        let untyped = "list the parameters without types, which follow from the CQL";
+        self.expect(')', " or `,`", untyped)?;
+        let attributes = self.attributes()?;
+        let Kind::Cql(cql) = self.peek().kind.clone() else {
+            return self.fail("expected CQL between `$$` and `$$`", hint);
+        };
+        let whole = self.bump().span;
+        Ok(Statement {
+            margin: Margin::default(),
+            name,
+            parameters,
+            attributes,
+            cql,
+            cql_span: Span {
+                start: whole.start + 2,
+                end: whole.end - 2,
+                ..whole
+            },
         })
     }
 
@@ -308,7 +347,7 @@ impl Parser {
             Kind::Number(text) => Value::Number(name(text, false)),
             Kind::Quoted(text) | Kind::Uuid(text) => Value::Text(name(text, true)),
             Kind::Punct('{') => return self.map_value(depth),
-            Kind::Punct(_) | Kind::Doc(_) | Kind::Comment(_) | Kind::End => {
+            Kind::Cql(_) | Kind::Punct(_) | Kind::Doc(_) | Kind::Comment(_) | Kind::End => {
                 return self.fail(
                     "expected a value",
                     "write a word, a number with a unit, a quoted string, or a map `{ a = 1 }`",

@@ -110,7 +110,7 @@ impl Parser {
                 quoted: true,
                 span: token.span,
             },
-            Kind::Punct(_) | Kind::Doc(_) | Kind::Comment(_) | Kind::End => {
+            Kind::Cql(_) | Kind::Punct(_) | Kind::Doc(_) | Kind::Comment(_) | Kind::End => {
                 return self.no_value(kind);
             }
         };
@@ -344,7 +344,11 @@ impl Parser {
                     let (text, quoted) = match self.peek().kind.clone() {
                         Kind::Number(text) | Kind::Word(text) | Kind::Uuid(text) => (text, false),
                         Kind::Quoted(text) => (text, true),
-                        Kind::Punct(_) | Kind::Doc(_) | Kind::Comment(_) | Kind::End => {
+                        Kind::Cql(_)
+                        | Kind::Punct(_)
+                        | Kind::Doc(_)
+                        | Kind::Comment(_)
+                        | Kind::End => {
                             return self.fail(expected, hint);
                         }
                     };

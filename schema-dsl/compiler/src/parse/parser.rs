@@ -10,7 +10,7 @@ use crate::source::{FileId, Span};
 pub const DEPTH_MAX: usize = 16;
 
 /// The words that open an item.
-pub const ITEM_KEYWORDS: [&str; 9] = [
+pub const ITEM_KEYWORDS: [&str; 10] = [
     "table",
     "view",
     "tuple",
@@ -20,6 +20,7 @@ pub const ITEM_KEYWORDS: [&str; 9] = [
     "retired",
     "function",
     "aggregate",
+    "statement",
 ];
 
 /// The rest of this member or item cannot be understood; it has been reported.
@@ -152,6 +153,7 @@ impl Parser {
                     },
                     Kind::Number(_)
                     | Kind::Uuid(_)
+                    | Kind::Cql(_)
                     | Kind::Punct(_)
                     | Kind::Doc(_)
                     | Kind::Comment(_)
@@ -270,6 +272,7 @@ fn remark(token: &Token) -> Option<Remark> {
         | Kind::Number(_)
         | Kind::Uuid(_)
         | Kind::Quoted(_)
+        | Kind::Cql(_)
         | Kind::Punct(_)
         | Kind::End => return None,
     };
