@@ -31,6 +31,8 @@ RUNS = (
     (", 2 in flight", (*FEW, "--case", "read")),
     (", 3 nodes, 2 in flight", (*FEW, "--nodes", "3", "--case", "overwrite")),
     (", 3 nodes, 2 in flight", (*FEW, "--nodes", "3", "--case", "read")),
+    (", renamed engine", (*SIZE, "--engine", "renamed", "--case", "overwrite")),
+    (", renamed engine", (*SIZE, "--engine", "renamed", "--case", "engine-read")),
 )
 
 

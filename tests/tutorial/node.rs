@@ -2,6 +2,8 @@
 
 #[path = "tests/conformance.rs"]
 mod conformance;
+#[path = "renamed/tests.rs"]
+mod renamed;
 
 use messina_tests::node::Node;
 
@@ -38,6 +40,14 @@ async fn a_node_on_the_new_engine_keeps_its_rows() {
     }
     // Unlike the program of the black-box tests, this one is built together with the simulator.
     assert!(node.log().contains("`simulation`"), "{}", node.log());
+    let log = node.log();
+    let lacks = log.lines().find(|line| line.contains("lacks optional"));
+    let lacks = lacks.expect(&log);
+    assert!(
+        lacks.contains("checkpoints") && lacks.contains("cache_bytes"),
+        "{lacks}"
+    );
+    assert!(!lacks.contains("persistence"), "{lacks}");
     // Twice, so that the second start finds the row in the engine and not in a log.
     for _ in 0..2 {
         let ended = node.terminate().await;

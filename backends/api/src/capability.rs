@@ -1,33 +1,30 @@
-//! Optional engine capabilities, beyond the clauses that every engine must keep.
+//! The eight features that releases up to 0.5 knew as capabilities.
 
-/// Something that an engine can do and an honest ordered map need not.
-///
-/// What an engine does not name here it refuses or leaves undone (C32): the conformance suite skips the checks that want
-/// it, by name, and the node does without.
+use crate::feature::Feature;
+
+/// The former name of some [features](Feature). Engines of earlier releases may match it exhaustively, so it gains no variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Capability {
-    /// Data outlives the process.
+    /// [`Feature::Persistent`].
     Persistent,
-    /// Stored bytes carry checksums, so damage is found (C25, C26).
+    /// [`Feature::Checksums`].
     Checksums,
-    /// Damage costs what it damages: ingests and compactions go on beside it (C31).
+    /// [`Feature::Salvage`].
     Salvage,
-    /// Writes and compactions that met a full disk work again when it has room, even during reads (C14, C15). Without
-    /// it, the engine may have to reopen its files first, or fail.
+    /// [`Feature::Resume`].
     Resume,
-    /// Reads go on while an ingest or a compaction is installed (C16).
+    /// [`Feature::ReadsBesideInstalls`].
     ReadsBesideInstalls,
-    /// Compactions happen on the threads that ask for them and at no other time, in bounded steps (C19). Without it, an
-    /// engine compacts with threads of its own, and says `Idle` whatever is due.
+    /// [`Feature::CompactionSteps`].
     CompactionSteps,
-    /// Gives back the bytes of discarded ranges (C23). Without it, they go when hooks drop their keys.
+    /// [`Feature::Discards`].
     Discards,
-    /// Makes checkpoints (C24).
+    /// [`Feature::Checkpoints`].
     Checkpoints,
 }
 
 impl Capability {
-    /// All of them, in the order of the scorecard.
+    /// All of them.
     pub const ALL: &[Self] = &[
         Self::Persistent,
         Self::Checksums,
@@ -51,6 +48,21 @@ impl Capability {
             Self::CompactionSteps => "leave compactions to its caller",
             Self::Discards => "reclaim discarded ranges",
             Self::Checkpoints => "create checkpoints",
+        }
+    }
+}
+
+impl From<Capability> for Feature {
+    fn from(capability: Capability) -> Self {
+        match capability {
+            Capability::Persistent => Self::Persistent,
+            Capability::Checksums => Self::Checksums,
+            Capability::Salvage => Self::Salvage,
+            Capability::Resume => Self::Resume,
+            Capability::ReadsBesideInstalls => Self::ReadsBesideInstalls,
+            Capability::CompactionSteps => Self::CompactionSteps,
+            Capability::Discards => Self::Discards,
+            Capability::Checkpoints => Self::Checkpoints,
         }
     }
 }

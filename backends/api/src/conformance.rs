@@ -5,9 +5,8 @@
 //! - a [`Report`], by [`run`]: printed as text or JSON.
 //!
 //! Every check gets a fresh engine under test. A check that needs a [`FaultKind`] which the engine under test lacks is skipped and says so, and
-//! so is one for a [`Capability`](crate::Capability) that the engine does not name. One that it names and does not have is
-//! found by these checks. The checks of an optional [`Feature`] run only if the factory supports it: a test says that it was
-//! skipped, and a report leaves it out.
+//! so is one for a [`Feature`] that the engine does not declare; a report leaves out those of the optional clauses. A feature
+//! that it declares and does not have is found by these checks. One that would have no effect gets a warning on standard error.
 
 mod bytes;
 mod changes;
@@ -18,6 +17,7 @@ mod encrypted;
 mod engine_under_test;
 mod errors;
 mod files;
+mod filters;
 mod fixtures;
 mod ingest;
 mod keyring;
@@ -34,9 +34,10 @@ mod token_hooks;
 
 pub use encrypted::Encrypted;
 pub use engine_under_test::{EngineUnderTest, FaultKind, Faults, WriteFault};
-pub use optional::{Feature, OptionalCheck};
+pub use optional::OptionalCheck;
 pub use report::{Check, Failure, Missing, Outcome, Report, Verdict};
 
+pub use crate::feature::Feature;
 use crate::open::Factory;
 
 /// The former name of [`EngineUnderTest`]; engines written against earlier releases use it.
@@ -132,6 +133,7 @@ macro_rules! for_each_optional_check {
             other_content_has_other_ids "C47" Pieces pieces,
             imported_pieces_read_as_their_range "C47 C48" Pieces pieces,
             pieces_out_of_order_are_refused "C48" Pieces pieces,
+            filters_stay_within_their_limit "C49" FilterMemory filters,
         }
     };
 }
@@ -282,7 +284,7 @@ macro_rules! conformance_tests {
 
 /// Makes every conformance check a test of this module.
 ///
-/// The argument is an expression that makes a fresh [`EngineUnderTest`](crate::conformance::Subject). Checks that need a fault which
+/// The argument is an expression that makes a fresh [`EngineUnderTest`](crate::conformance::EngineUnderTest). Checks that need a fault which
 /// the engine under test cannot be given fail, so that nobody takes them for passed; leave them out by name, and prove their clauses
 /// elsewhere:
 ///

@@ -85,7 +85,7 @@
 //!
 //! # Optional clauses
 //!
-//! They bind an engine whose [`Factory`](crate::Factory) says that it supports them, and then overrule the clauses above.
+//! They bind an engine that declares their [`Feature`](crate::Feature), and then overrule the clauses above.
 //!
 //! - **C34 concurrent ingests**: any number of ingests may live at a time, instead of C13. They apply in the order in which they
 //!   are installed. The caller keeps them on disjoint keys, or on operands whose order does not matter.
@@ -127,9 +127,10 @@
 //!   ingests. A read of a piece reports damage.
 //! - **C48 import of pieces**: it keeps C42, for the chunks of the named pieces in their order. They may come from any earlier
 //!   release, and from several listings.
+//! - **C49 filter memory**: once due compactions have ended, the filters in use are within the limit. Reads give the same at any limit.
 //!
 //! # Less than everything
 //!
-//! - **C32 what is missing is said**: a [`Capability`](crate::Capability) that an engine does not name is nothing that a caller
+//! - **C32 what is missing is said**: a [`Feature`](crate::Feature) that an engine does not declare is nothing that a caller
 //!   may take for done. A checkpoint is refused as [`Unsupported`](crate::Error::Unsupported) and makes nothing; a discard
 //!   gives nothing back and is not pending; a compaction that is only due is `Idle`. All other clauses hold all the same.

@@ -62,7 +62,7 @@ pub trait Engine: Send + Sync {
     /// A sequence number that divides the ingests which have finished from all later ones (C43).
     /// It does not touch the disk.
     ///
-    /// `None`, the default, without [`Factory::supports_changes`](crate::Factory::supports_changes)
+    /// `None`, the default, without [`Feature::Changes`](crate::Feature::Changes)
     /// or when the engine is closed.
     fn sequence(&self) -> Option<u64> {
         None
@@ -122,7 +122,7 @@ pub trait Engine: Send + Sync {
     ///
     /// # Errors
     /// [`Error::Lost`] if keys of the range are lost, [`Error::Closed`]. [`Error::Io`], the default,
-    /// without [`Factory::supports_pieces`](crate::Factory::supports_pieces).
+    /// without [`Feature::Pieces`](crate::Feature::Pieces).
     fn pieces(&self, _range: &FileRange) -> Result<Vec<Arc<dyn Piece>>, Error> {
         Err(Error::no_pieces())
     }
@@ -134,7 +134,7 @@ pub trait Engine: Send + Sync {
     ///
     /// # Errors
     /// [`Error::Closed`]. [`Error::Io`], the default, without
-    /// [`Factory::supports_pieces`](crate::Factory::supports_pieces).
+    /// [`Feature::Pieces`](crate::Feature::Pieces).
     fn import_pieces(&self, _range: &FileRange, _ids: &[u128]) -> Result<Box<dyn Import>, Error> {
         Err(Error::no_pieces())
     }
@@ -144,7 +144,7 @@ pub trait Engine: Send + Sync {
     /// `end: None` means to the end of the map.
     /// Whole files go at once; [`compact`](Self::compact) rewrites the rest until none of it is left.
     /// Idempotent, and not remembered across a reopen: the caller, who remembers its dead ranges, says it again.
-    /// Without [`Capability::Discards`](crate::Capability::Discards) nothing happens, and hooks have to drop the keys.
+    /// Without [`Feature::Discards`](crate::Feature::Discards) nothing happens, and hooks have to drop the keys.
     ///
     /// # Errors
     /// [`Error::Io`], [`Error::Closed`]; the range may be partly gone then, and calling again is right.
@@ -195,7 +195,7 @@ pub trait Engine: Send + Sync {
     /// # Errors
     /// [`Error::NotEmpty`] when something is there already, [`Error::Io`].
     /// After an error the directory may hold part of a copy; remove it.
-    /// [`Error::Unsupported`] without [`Capability::Checkpoints`](crate::Capability::Checkpoints).
+    /// [`Error::Unsupported`] without [`Feature::Checkpoints`](crate::Feature::Checkpoints).
     fn checkpoint(&self, _directory: &Path) -> Result<(), Error> {
         Err(Error::Unsupported {
             missing: Capability::Checkpoints,
@@ -327,12 +327,12 @@ pub trait Engine: Send + Sync {
         false
     }
 
-    /// Keeps the Bloom filters in use within `bytes`, until the next call or a reopen. Reads give the same at any limit.
+    /// Keeps the Bloom filters in use within `bytes`, until the next call or a reopen. Reads give the same at any limit (C49).
     ///
-    /// Nothing happens without [`Factory::limits_filter_memory`](crate::Factory::limits_filter_memory).
+    /// Nothing happens without [`Feature::FilterMemory`](crate::Feature::FilterMemory).
     fn limit_filter_memory(&self, _bytes: u64) {}
 
-    /// The sizes of the Bloom filters; zero without [`Factory::limits_filter_memory`](crate::Factory::limits_filter_memory).
+    /// The sizes of the Bloom filters; zero without [`Feature::FilterMemory`](crate::Feature::FilterMemory).
     fn filter_memory(&self) -> FilterMemory {
         FilterMemory::default()
     }
@@ -502,7 +502,7 @@ pub trait Ingest: Send {
     /// Adds an operand, which the [merge operator](crate::MergeOperator) combines with the older value (C36). It counts as a put.
     ///
     /// # Errors
-    /// As [`put`](Self::put). [`Error::Io`], the default, without [`Factory::supports_merge`](crate::Factory::supports_merge) or
+    /// As [`put`](Self::put). [`Error::Io`], the default, without [`Feature::Merge`](crate::Feature::Merge) or
     /// without an operator.
     fn merge(&mut self, _key: &[u8], _operand: &[u8]) -> Result<(), Error> {
         Err(Error::no_merge_operator())

@@ -28,14 +28,15 @@ pub mod directory;
 mod engine;
 mod entries;
 mod error;
-
+mod feature;
+mod former;
 mod gc;
 #[doc(hidden)]
 pub mod ghost_cache;
 mod limits;
-#[doc(hidden)]
 pub mod long_blocks;
 mod merge;
+mod missing;
 mod open;
 pub mod page_cache;
 mod properties;
@@ -59,9 +60,13 @@ pub use engine::{
 };
 pub use entries::Entries;
 pub use error::Error;
+pub use feature::Feature;
+#[doc(hidden)]
+pub use former::WithFormerMethods;
 pub use gc::{Gc, GcHooks, GcRun, KeepAll};
 pub use limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 pub use merge::{Age, MergeOperator, Merged, OtherVersions};
+pub use missing::{default_methods, feature_warnings};
 pub use open::{Factory, OpenOptions};
 pub use properties::{
     MAX_PROPERTIES_BYTES, OverlappingSstables, PropertyCollector, PropertyHooks, Sstable,

@@ -1,8 +1,8 @@
 //! Lets a node limit how many reads at a time load a block of megabytes, as a long set element makes one.
 //!
-//! A read cannot know the length of a block in advance. So a built-in engine refuses such a block with
+//! A read cannot know the length of a block in advance. So an engine may refuse such a block with
 //! [`Error::would_block`](crate::Error::would_block), and the caller repeats the read when it has the
-//! memory. This is not part of the stable API.
+//! memory. An engine asks [`is_refused`] before it loads a data block.
 
 use std::cell::Cell;
 

@@ -8,6 +8,7 @@ use encryption::Keyring;
 use crate::capability::Capability;
 use crate::engine::Engine;
 use crate::error::Error;
+use crate::feature::Feature;
 use crate::gc::GcHooks;
 
 /// Opens engines of one kind.
@@ -15,52 +16,33 @@ pub trait Factory: Send + Sync {
     /// The name that `--backend` takes.
     fn name(&self) -> &'static str;
 
-    /// This engine's capabilities beyond the clauses that all must keep.
-    fn capabilities(&self) -> &'static [Capability];
-
-    /// Whether its engines obey [`Engine::limit_filter_memory`].
-    // No `Capability`: engines that declare `Capability::ALL` would claim it unasked.
-    fn limits_filter_memory(&self) -> bool {
-        false
+    /// What its engines can do beyond the clauses that all must keep. A factory that wraps another forwards it.
+    ///
+    /// The default reads the deprecated methods below, by which engines of earlier releases declare themselves.
+    #[expect(deprecated, reason = "this maps the former declarations onto features")]
+    fn features(&self) -> Vec<Feature> {
+        let methods = [
+            (Feature::FilterMemory, self.limits_filter_memory()),
+            (Feature::Concurrency, self.supports_concurrency()),
+            (Feature::Merge, self.supports_merge()),
+            (Feature::Changes, self.supports_changes()),
+            (Feature::RangeOptions, self.supports_range_options()),
+            (Feature::Pieces, self.supports_pieces()),
+            (Feature::Encryption, self.supports_encryption()),
+            (Feature::Files, self.file_format().is_some()),
+        ];
+        let declared = methods.into_iter().filter(|(_, is_declared)| *is_declared);
+        let capabilities = self.capabilities().iter().copied().map(Feature::from);
+        capabilities
+            .chain(declared.map(|(feature, _)| feature))
+            .collect()
     }
 
-    /// Whether its engines run several ingests and several compaction steps at a time (C34, C35).
-    fn supports_concurrency(&self) -> bool {
-        false
-    }
-
-    /// Whether its engines take [operands](crate::Ingest::merge) and keep [properties](crate::PropertyHooks) (C36 to C39).
-    fn supports_merge(&self) -> bool {
-        false
-    }
-
-    /// Whether its engines can tell [what was ingested](crate::Engine::changes_since) since a sequence number (C43).
-    fn supports_changes(&self) -> bool {
-        false
-    }
-
-    /// Whether its engines obey [`RangeHooks`](crate::RangeHooks) (C40).
-    fn supports_range_options(&self) -> bool {
-        false
-    }
-
-    /// Names the format in which its engines [export](Engine::export_range) and
-    /// [import](Engine::import_range) ranges (C41, C42); `None` if they do not.
+    /// Names the format of the chunks of [`Feature::Files`] and [`Feature::Pieces`].
     ///
     /// Nodes exchange files only if these names are equal, so a change of the format needs another.
     fn file_format(&self) -> Option<&'static str> {
         None
-    }
-
-    /// Whether its engines list and import [pieces](Engine::pieces) (C47, C48). Their chunks have the
-    /// [file format](Self::file_format), which every later release of the engine must then import.
-    fn supports_pieces(&self) -> bool {
-        false
-    }
-
-    /// Whether its engines take a [keyring](Self::open_with_keyring), and then encrypt their files (C45, C46).
-    fn supports_encryption(&self) -> bool {
-        false
     }
 
     /// Opens the database in a directory and creates it when there is none (C27).
@@ -81,7 +63,7 @@ pub trait Factory: Send + Sync {
     /// # Errors
     /// Those of [`open`](Self::open). [`Error::is_wrong_key`] holds if the database needs another
     /// keyring (C46). [`Error::Io`], the default, for a keyring without
-    /// [`supports_encryption`](Self::supports_encryption).
+    /// [`Feature::Encryption`].
     fn open_with_keyring(
         &self,
         options: &OpenOptions,
@@ -92,6 +74,62 @@ pub trait Factory: Send + Sync {
             Some(_) => Err(Error::no_encryption()),
             None => self.open(options, hooks),
         }
+    }
+
+    /// The former way to declare the features of the same names.
+    #[deprecated(since = "0.6.0", note = "use `features`")]
+    fn capabilities(&self) -> &'static [Capability] {
+        &[]
+    }
+
+    /// The former way to declare [`Feature::FilterMemory`].
+    #[deprecated(since = "0.6.0", note = "use `features`")]
+    fn limits_filter_memory(&self) -> bool {
+        false
+    }
+
+    /// The former way to declare [`Feature::Concurrency`].
+    #[deprecated(since = "0.6.0", note = "use `features`")]
+    fn supports_concurrency(&self) -> bool {
+        false
+    }
+
+    /// The former way to declare [`Feature::Merge`].
+    #[deprecated(since = "0.6.0", note = "use `features`")]
+    fn supports_merge(&self) -> bool {
+        false
+    }
+
+    /// The former way to declare [`Feature::Changes`].
+    #[deprecated(since = "0.6.0", note = "use `features`")]
+    fn supports_changes(&self) -> bool {
+        false
+    }
+
+    /// The former way to declare [`Feature::RangeOptions`].
+    #[deprecated(since = "0.6.0", note = "use `features`")]
+    fn supports_range_options(&self) -> bool {
+        false
+    }
+
+    /// The former way to declare [`Feature::Pieces`].
+    #[deprecated(since = "0.6.0", note = "use `features`")]
+    fn supports_pieces(&self) -> bool {
+        false
+    }
+
+    /// The former way to declare [`Feature::Encryption`].
+    #[deprecated(since = "0.6.0", note = "use `features`")]
+    fn supports_encryption(&self) -> bool {
+        false
+    }
+}
+
+impl Feature {
+    /// Whether the factory declares it.
+    #[must_use]
+    pub fn is_supported_by(self, factory: &dyn Factory) -> bool {
+        factory.features().contains(&self)
     }
 }
 

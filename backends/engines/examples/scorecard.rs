@@ -1,4 +1,4 @@
-//! Each engine's capabilities and costs: two tables in Markdown, for `docs/internals/backends.md`.
+//! Each engine's features and costs: two tables in Markdown.
 //!
 //! ```text
 //! cargo run --release -p messina-backend-engines --example scorecard
@@ -14,7 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use backend::{
-    Capability, CompactionGoal, Direction, Engine, Factory, KeepAll, OpenOptions, Progress,
+    CompactionGoal, Direction, Engine, Factory, Feature, KeepAll, OpenOptions, Progress,
 };
 
 /// Rows in the map, with values of [`VALUE_BYTES`].
@@ -39,19 +39,14 @@ type Outcome<T> = Result<T, Box<dyn Error>>;
 fn main() -> Outcome<()> {
     let engines = backend_engines::engines();
     let names: Vec<_> = engines.iter().map(|engine| engine.name()).collect();
-    heading("can", &names);
-    for capability in Capability::ALL {
+    heading("features", &names);
+    for feature in Feature::ALL {
         let has = engines
             .iter()
-            .map(|engine| engine.capabilities().contains(capability));
+            .map(|engine| feature.is_supported_by(&**engine));
         let words = has.map(|has| if has { "yes" } else { "no" }.to_owned());
-        row(capability.name(), words);
+        row(feature.name(), words);
     }
-    let has = engines.iter().map(|engine| engine.limits_filter_memory());
-    row(
-        "limit filter memory",
-        has.map(|has| if has { "yes" } else { "no" }.to_owned()),
-    );
     println!();
     let mut costs = Vec::new();
     for engine in &engines {

@@ -5,7 +5,7 @@
 // This crate is part of the stable API.
 #![warn(missing_docs)]
 
-use backend::Factory;
+use backend::{Factory, WithFormerMethods};
 use backend_fjall::FjallFactory;
 use backend_lsm::LsmFactory;
 use backend_memory::MemoryFactory;
@@ -15,15 +15,17 @@ use backend_sstable::SstableFactory;
 #[must_use]
 pub fn engines() -> Vec<Box<dyn Factory>> {
     vec![
-        Box::new(SstableFactory::default()),
-        Box::new(LsmFactory::default()),
-        Box::new(FjallFactory),
-        Box::new(MemoryFactory::default()),
+        Box::new(WithFormerMethods::new(SstableFactory::default())),
+        Box::new(WithFormerMethods::new(LsmFactory::default())),
+        Box::new(WithFormerMethods::new(FjallFactory)),
+        Box::new(WithFormerMethods::new(MemoryFactory::default())),
     ]
 }
 
 #[cfg(test)]
 mod tests {
+    mod features;
+
     use std::collections::BTreeMap;
     use std::ops::Bound::{Excluded, Included, Unbounded};
     use std::sync::Arc;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use backend::directory::DatabaseDirectory;
-use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
+use backend::{Engine, Error, Factory, Feature, GcHooks, OpenOptions};
 use backend_lsm::salvage::Losses;
 use backend_lsm::{BlockCache, long_values};
 
@@ -21,16 +21,13 @@ impl Factory for FjallFactory {
         "fjall"
     }
 
-    fn supports_changes(&self) -> bool {
-        true
-    }
-
-    fn capabilities(&self) -> &'static [Capability] {
-        &[
-            Capability::Persistent,
-            Capability::Checksums,
-            Capability::Salvage,
-            Capability::Checkpoints,
+    fn features(&self) -> Vec<Feature> {
+        vec![
+            Feature::Persistent,
+            Feature::Checksums,
+            Feature::Salvage,
+            Feature::Checkpoints,
+            Feature::Changes,
         ]
     }
 

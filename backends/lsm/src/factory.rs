@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
+use backend::{Engine, Error, Factory, Feature, GcHooks, OpenOptions};
 use lsm_tree::Cache;
 
 use crate::compaction_filter::Filters;
@@ -120,16 +120,19 @@ impl Factory for LsmFactory {
         "lsm"
     }
 
-    fn supports_changes(&self) -> bool {
-        true
-    }
-
-    fn capabilities(&self) -> &'static [Capability] {
-        Capability::ALL
-    }
-
-    fn limits_filter_memory(&self) -> bool {
-        true
+    fn features(&self) -> Vec<Feature> {
+        vec![
+            Feature::Persistent,
+            Feature::Checksums,
+            Feature::Salvage,
+            Feature::Resume,
+            Feature::ReadsBesideInstalls,
+            Feature::CompactionSteps,
+            Feature::Discards,
+            Feature::Checkpoints,
+            Feature::FilterMemory,
+            Feature::Changes,
+        ]
     }
 
     fn open(

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
+use backend::{Engine, Error, Factory, Feature, GcHooks, OpenOptions};
 
 use crate::disk::MemoryDisk;
 use crate::engine::MemoryEngine;
@@ -14,15 +14,16 @@ pub struct MemoryFactory {
     disk_owner: DiskOwner,
 }
 
-/// All but one: its data ends with the process.
-const VOLATILE: &[Capability] = &[
-    Capability::Checksums,
-    Capability::Salvage,
-    Capability::Resume,
-    Capability::ReadsBesideInstalls,
-    Capability::CompactionSteps,
-    Capability::Discards,
-    Capability::Checkpoints,
+/// Its features when its data ends with the process.
+const VOLATILE: &[Feature] = &[
+    Feature::Checksums,
+    Feature::Salvage,
+    Feature::Resume,
+    Feature::ReadsBesideInstalls,
+    Feature::CompactionSteps,
+    Feature::Discards,
+    Feature::Checkpoints,
+    Feature::Changes,
 ];
 
 /// Who keeps the disk when its engines and their factory are gone.
@@ -57,14 +58,10 @@ impl Factory for MemoryFactory {
         "memory"
     }
 
-    fn supports_changes(&self) -> bool {
-        true
-    }
-
-    fn capabilities(&self) -> &'static [Capability] {
+    fn features(&self) -> Vec<Feature> {
         match self.disk_owner {
-            DiskOwner::Nobody => VOLATILE,
-            DiskOwner::Caller => Capability::ALL,
+            DiskOwner::Nobody => VOLATILE.to_vec(),
+            DiskOwner::Caller => [&[Feature::Persistent], VOLATILE].concat(),
         }
     }
 

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Backlog, Bytes, CacheLookups, Capability, Changes, CompactionGoal, Damage, DiskBudget, Engine,
-    EntryCheck, Error, Export, Factory, FileRange, FilterMemory, GcHooks, Health, Import, Ingest,
+    Backlog, Bytes, CacheLookups, Changes, CompactionGoal, Damage, DiskBudget, Engine, EntryCheck,
+    Error, Export, Factory, Feature, FileRange, FilterMemory, GcHooks, Health, Import, Ingest,
     Ingested, Keyring, OpenOptions, Piece, Progress, ReadOptions, Reclaimed, Snapshot, Stats,
     Unencrypted, VerifyReport,
 };
@@ -51,47 +51,18 @@ impl SimulatedSstableFactory {
     }
 }
 
-#[deny(clippy::missing_trait_methods)]
 impl Factory for SimulatedSstableFactory {
     /// A node would look for the checkpoints of an engine named `sstable` on the real disk.
     fn name(&self) -> &'static str {
         "simulated-sstable"
     }
 
-    fn supports_changes(&self) -> bool {
-        self.real().supports_changes()
-    }
-
-    fn capabilities(&self) -> &'static [Capability] {
-        self.real().capabilities()
-    }
-
-    fn limits_filter_memory(&self) -> bool {
-        self.real().limits_filter_memory()
-    }
-
-    fn supports_concurrency(&self) -> bool {
-        self.real().supports_concurrency()
-    }
-
-    fn supports_merge(&self) -> bool {
-        self.real().supports_merge()
-    }
-
-    fn supports_range_options(&self) -> bool {
-        self.real().supports_range_options()
+    fn features(&self) -> Vec<Feature> {
+        self.real().features()
     }
 
     fn file_format(&self) -> Option<&'static str> {
         self.real().file_format()
-    }
-
-    fn supports_pieces(&self) -> bool {
-        self.real().supports_pieces()
-    }
-
-    fn supports_encryption(&self) -> bool {
-        self.real().supports_encryption()
     }
 
     fn open(

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use backend::{Capability, Engine, Error, Factory, GcHooks, Keyring, OpenOptions};
+use backend::{Engine, Error, Factory, Feature, GcHooks, Keyring, OpenOptions};
 
 use crate::engine::SstableEngine;
 use crate::file_system::FileSystem;
@@ -38,40 +38,12 @@ impl Factory for SstableFactory {
         "sstable"
     }
 
-    fn supports_changes(&self) -> bool {
-        true
-    }
-
-    fn capabilities(&self) -> &'static [Capability] {
-        Capability::ALL
-    }
-
-    fn limits_filter_memory(&self) -> bool {
-        true
-    }
-
-    fn supports_concurrency(&self) -> bool {
-        true
-    }
-
-    fn supports_merge(&self) -> bool {
-        true
-    }
-
-    fn supports_range_options(&self) -> bool {
-        true
+    fn features(&self) -> Vec<Feature> {
+        Feature::ALL.to_vec()
     }
 
     fn file_format(&self) -> Option<&'static str> {
         Some(FILE_FORMAT)
-    }
-
-    fn supports_pieces(&self) -> bool {
-        true
-    }
-
-    fn supports_encryption(&self) -> bool {
-        true
     }
 
     fn open(

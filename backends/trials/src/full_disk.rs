@@ -1,7 +1,7 @@
 //! A disk that is really full: a small one, mounted for this process alone, filled up, and emptied again.
 //!
 //! Ingests and compactions must fail with "no space", reads go on, and when space is freed all go on: without
-//! [`Resume`](backend::Capability::Resume) only because nobody reads at that moment.
+//! [`Resume`](backend::Feature::Resume) only because nobody reads at that moment.
 #![expect(
     unsafe_code,
     reason = "unshare and mount have no safe interface in the standard library"
@@ -48,7 +48,7 @@ mod trial {
     use std::sync::atomic::AtomicBool;
 
     use backend::{
-        Capability, CompactionGoal, Engine, Error, Factory, Health, KeepAll, OpenOptions, Progress,
+        CompactionGoal, Engine, Error, Factory, Feature, Health, KeepAll, OpenOptions, Progress,
     };
 
     const KEYS: u32 = 2_000;
@@ -102,9 +102,7 @@ mod trial {
     }
 
     pub(super) fn fills_up_and_goes_on(factory: &dyn Factory, disk: &Path) {
-        let takes_steps = factory
-            .capabilities()
-            .contains(&Capability::CompactionSteps);
+        let takes_steps = Feature::CompactionSteps.is_supported_by(factory);
         let options = OpenOptions::new(disk.join("database"));
         let open = || fine(factory.open(&options, Arc::new(KeepAll)), "open");
         let engine = open();

@@ -88,6 +88,8 @@ pub struct Control {
 
 /// Opens the directory and brings the node to where its shards can be started.
 ///
+/// `factory` opens the data. Snapshots and restores use `engines`, which are all that the program has.
+///
 /// # Errors
 /// [`BootError`] names the step, what went wrong and what to do.
 ///
@@ -97,9 +99,10 @@ pub async fn boot(
     env: Env,
     options: NodeOptions,
     factory: &dyn Factory,
+    engines: Arc<[Box<dyn Factory>]>,
     transport: Transport,
 ) -> Result<(Control, Vec<ShardInit>), BootError> {
-    boot_with(env, options, factory, transport, || {}).await
+    boot_with(env, options, factory, engines, transport, || {}).await
 }
 
 /// As [`boot`]; `on_locked` runs once the data directory is this process's, before anything waits for other nodes.
@@ -109,6 +112,7 @@ pub(crate) async fn boot_with(
     mut env: Env,
     options: NodeOptions,
     factory: &dyn Factory,
+    engines: Arc<[Box<dyn Factory>]>,
     transport: Transport,
     on_locked: impl FnOnce(),
 ) -> Result<(Control, Vec<ShardInit>), BootError> {
@@ -120,7 +124,7 @@ pub(crate) async fn boot_with(
     let repositories = repositories::prepare(&env, &options, master_keys.as_ref()).await?;
     let former = identity::succeed_former_node(&env, &options)?;
     let keyring_file = keys::open_keyring(&mut env, &options, factory, master_keys.as_deref())?;
-    let mut opened = open::open(&env, &options.storage, factory, &tasks).await?;
+    let mut opened = open::open(&env, &options.storage, factory, engines, &tasks).await?;
     on_locked();
     let options = stored_names::keep(options, &opened.system_cache)?;
     let local = identity::identify(&env, &options, &opened.system_cache)?;

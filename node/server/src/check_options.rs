@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 
-use backend::Factory;
+use backend::{Factory, Feature};
 use node_config::{Config, Options, TlsOptions};
 use node_env::Injections;
 use node_repository::AllowedLocations;
@@ -37,7 +37,8 @@ pub(crate) fn run(config: Config, engines: &[Box<dyn Factory>]) -> Result<Vec<St
     if !errors.is_empty() {
         return Err(errors.join("\n"));
     }
-    let mut warnings = startup_warnings(&config);
+    let engine = chosen(&config.options, engines);
+    let mut warnings = engine.map_or_default(|engine| startup_warnings(&config, engine));
     if !config.options.error_injections_at_startup.0.is_empty() {
         warnings.push(INJECTION_NAMES.to_owned());
     }
@@ -45,9 +46,12 @@ pub(crate) fn run(config: Config, engines: &[Box<dyn Factory>]) -> Result<Vec<St
 }
 
 /// What a start logs about its configuration, whose host names must be resolved.
-pub(crate) fn startup_warnings(config: &Config) -> Vec<String> {
-    let failed = node_config::failed_checks(config).into_iter();
-    let critical = failed.filter(|check| check.is_critical);
+pub(crate) fn startup_warnings(config: &Config, engine: &dyn Factory) -> Vec<String> {
+    let mut failed = node_config::failed_checks(config);
+    if !Feature::Persistent.is_supported_by(engine) {
+        failed.push(node_config::checks::MEMORY_ENGINE);
+    }
+    let critical = failed.into_iter().filter(|check| check.is_critical);
     let mut warnings = config.warnings.clone();
     warnings.extend(critical.map(|check| check.to_string()));
     warnings
@@ -119,14 +123,16 @@ fn check_superuser(options: &Options) -> Result<(), BootError> {
     superuser.map(drop).context("set up the superuser")
 }
 
+fn chosen<'e>(options: &Options, engines: &'e [Box<dyn Factory>]) -> Option<&'e dyn Factory> {
+    let mut engines = engines.iter().map(|engine| &**engine);
+    engines.find(|engine| engine.name() == options.backend)
+}
+
 fn check_encryption(options: &Options, engines: &[Box<dyn Factory>]) -> Result<(), BootError> {
     let has_keys =
         options.encryption_key_file.is_some() || options.encryption_key_command.is_some();
-    let engine = engines
-        .iter()
-        .find(|engine| engine.name() == options.backend);
-    match engine {
-        Some(engine) if has_keys && !engine.supports_encryption() => {
+    match chosen(options, engines) {
+        Some(engine) if has_keys && !Feature::Encryption.is_supported_by(engine) => {
             Err(KeyringError::Unsupported(engine.name())).context("open the data directory")
         }
         Some(_) | None => Ok(()),

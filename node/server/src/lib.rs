@@ -17,6 +17,7 @@ mod command_tree;
 mod completions;
 mod config_reload;
 mod convert;
+mod engines;
 mod error;
 mod hosts;
 mod http_ports;
@@ -45,6 +46,9 @@ pub use boot::requests::{
     begin_role_upgrade, check_view, decommission, decommission_with_loss, import_roles,
     move_tablet, recover_tablets, request_repair,
 };
+/// The global allocator of a node. Requests come and go in bursts of hundreds, and the C library's allocator spends a
+/// fifth of a slice on them. The library does not install it, because a program may have its own.
+pub use mimalloc::MiMalloc as Allocator;
 pub use node_monitor::health;
 pub use node_views::{ViewCheckCounters, ViewChecks};
 pub use policy::policy;

@@ -2,13 +2,10 @@
 
 use std::process::ExitCode;
 
-// Requests come and go in bursts of hundreds; the C library's allocator spends a fifth of a slice on them.
 #[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+static ALLOCATOR: messina::Allocator = messina::Allocator;
 
 fn main() -> ExitCode {
-    // Freed memory goes back to the system after 1 s instead of 4 s, so that the resident size follows a flush.
-    mimalloc::option_set(mimalloc::sys::mi_option_arena_purge_mult, 1);
     messina::main(&messina::engines())
 }
 

@@ -49,7 +49,9 @@ async fn metrics_after(fault: impl FnOnce(&SimMachine, &Env)) -> (NodeStatus, Ve
         listener: None,
     };
     let factory = MemoryFactory::default();
-    let (control, inits) = boot(env, options, &factory, transport).await.unwrap();
+    let (control, inits) = boot(env, options, &factory, crate::engines().into(), transport)
+        .await
+        .unwrap();
     let shards = inits.into_iter().map(|init| init.start().unwrap());
     let _shards: Vec<Shard> = shards.collect();
     fault(&sim, &control.shared.env);

@@ -21,6 +21,7 @@ use node_roles::read_credentials;
 
 use crate::boot::PROGRAM;
 use crate::command_tree::{Invocation, Request, START, Subcommand, resolve};
+use crate::engines::with_shared;
 use crate::error::{BootContext as _, BootError};
 use crate::log::{Log, log_level};
 use crate::open_files::{RaisedLimit, raise_limit};
@@ -184,8 +185,12 @@ const SUBCOMMANDS: &[Subcommand] = &[
 
 /// Runs the subcommand that the arguments name. Without one, it runs the node that arguments, environment and
 /// configuration file describe, until it is told to stop. The option `backend` names one of the `engines`.
+///
+/// The program should make [`Allocator`](crate::Allocator) its global allocator.
 #[warn(missing_docs, reason = "this function is part of the stable API")]
 pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
+    // Freed memory goes back to the system after 1 s instead of 4 s, so that the resident size follows a flush.
+    mimalloc::option_set(mimalloc::sys::mi_option_arena_purge_mult, 1);
     cql_demo::end_with_demo();
     let file_limit = raise_limit();
     let program = std::env::args_os().next().unwrap_or_default();
@@ -255,7 +260,9 @@ fn start(given: Invocation<'_>) -> ExitCode {
     let Some(engine) = known.find(|engine| engine.name() == config.options.backend) else {
         unreachable!("the configuration names one of {names:?}");
     };
-    let ended = run_node(*config, arguments, names, &**engine, &log, file_limit);
+    let ended = with_shared(engines, |engines| {
+        run_node(*config, arguments, engines, &**engine, &log, file_limit)
+    });
     if let Err(error) = &ended {
         tracing::error!("{error}");
     }
@@ -450,7 +457,7 @@ fn reload_config(arguments: &[OsString], engines: &[&'static str]) -> Result<Con
 fn run_node(
     config: Config,
     arguments: Vec<OsString>,
-    engines: Vec<&'static str>,
+    engines: Arc<[Box<dyn Factory>]>,
     engine: &dyn Factory,
     log: &Log,
     file_limit: RaisedLimit,
@@ -475,12 +482,14 @@ fn run_node(
     let fail_stop = env.fail_stop.clone();
     let _whole = fail_stop.guard("controlling the node");
     let log_levels = Arc::clone(&log.levels);
-    let reload_config = Arc::new(move || reload_config(&arguments, &engines));
+    let names = Vec::from_iter(engines.iter().map(|engine| engine.name()));
+    let reload_config = Arc::new(move || reload_config(&arguments, &names));
     runtime.block_on(run(
         config,
         reload_config,
         env,
         engine,
+        engines,
         log_levels,
         file_limit,
     ))

@@ -30,6 +30,7 @@ use crate::boot::{AdminParts, Control, PROGRAM, Transport, boot_with, start_admi
 use crate::certificates::watch_client_tls;
 use crate::check_options::startup_warnings;
 use crate::config_reload::{LiveOptions, ReadConfig, follow_log_level};
+use crate::engines::log_missing;
 use crate::error::{BootContext as _, BootError};
 use crate::hosts::resolve_hosts;
 use crate::http_ports::HttpPorts;
@@ -107,11 +108,20 @@ pub(crate) async fn run(
     read_config: ReadConfig,
     env: Env,
     factory: &dyn Factory,
+    engines: Arc<[Box<dyn Factory>]>,
     log_levels: Arc<NodeLogLevels>,
     file_limit: RaisedLimit,
 ) -> Result<(), BootError> {
     let signals = signals::listen(&env);
-    let starting = start(config, read_config, env, factory, log_levels, file_limit);
+    let starting = start(
+        config,
+        read_config,
+        env,
+        factory,
+        engines,
+        log_levels,
+        file_limit,
+    );
     let serving = tokio::select! {
         biased;
         // Whatever it was doing: a start can be broken off at any time, as by a crash.
@@ -148,10 +158,11 @@ async fn start(
     read_config: ReadConfig,
     env: Env,
     factory: &dyn Factory,
+    engines: Arc<[Box<dyn Factory>]>,
     log_levels: Arc<NodeLogLevels>,
     file_limit: RaisedLimit,
 ) -> Result<Serving, BootError> {
-    let config = prepare(config, &env, file_limit).await?;
+    let config = prepare(config, &env, factory, file_limit).await?;
     let mut options = node_options(&config);
     options.storage.start_without = damaged_logs(&config)?;
     let tls = watch_client_tls(&env, &config.options.client_encryption_options);
@@ -175,7 +186,8 @@ async fn start(
     let (monitor, init) = oneshot::channel();
     let admin_thread = start_admin_thread(&env, services, http, init, closing.clone());
     let on_locked = || guard.iter().for_each(|guard| guard.ensure_token());
-    let (control, inits) = boot_with(env, options, factory, transport, on_locked).await?;
+    let (control, inits) = boot_with(env, options, factory, engines, transport, on_locked).await?;
+    log_missing(factory, &**control.shared.storage.engine());
     control.shared.clients.providers.publish(providers);
     http_counters.get_or_init(|| control.shared.listener_context().counters);
     let clients = Arc::new(ClientListener::new(control.shared.listener_context(), tls));
@@ -262,10 +274,15 @@ fn rest_services(
 
 /// Applies the options that count before any port or file is opened. Returns the configuration with
 /// its host names resolved.
-async fn prepare(config: Config, env: &Env, file_limit: RaisedLimit) -> Result<Config, BootError> {
+async fn prepare(
+    config: Config,
+    env: &Env,
+    factory: &dyn Factory,
+    file_limit: RaisedLimit,
+) -> Result<Config, BootError> {
     enable_injections(&config, &env.injections)?;
     let config = resolve_hosts(config, env).await?;
-    log_startup(&config);
+    log_startup(&config, factory);
     file_limit.log(config.shards());
     env.injections
         .register(&[CLOCK_TICK, CONNECTION_BEGINS, STOP_BEGINS]);
@@ -332,7 +349,7 @@ async fn follow_wall(env: Env) {
 
 /// The first lines of the log: what runs here, on what, and where to ask it; then what is odd about
 /// the build and the configuration.
-fn log_startup(config: &Config) {
+fn log_startup(config: &Config, factory: &dyn Factory) {
     let socket = |socket: Option<(IpAddr, u16)>| match socket {
         Some((address, port)) => SocketAddr::new(address, port).to_string(),
         None => "off".to_owned(),
@@ -366,7 +383,7 @@ fn log_startup(config: &Config) {
              build without `--workspace`, which turns it on"
         );
     }
-    for warning in startup_warnings(config) {
+    for warning in startup_warnings(config, factory) {
         tracing::warn!("{warning}");
     }
 }

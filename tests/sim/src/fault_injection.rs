@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use backend::{
-    Backlog, Bytes, CacheLookups, Capability, Changes, CompactionGoal, Direction, DiskBudget,
-    Engine, Entry, EntryCheck, Error, Export, Factory, FileRange, FilterMemory, GcHooks, Health,
-    Import, Ingest, Ingested, Keyring, OpenOptions, Piece, Progress, Reclaimed, Scan, Snapshot,
+    Backlog, Bytes, CacheLookups, Changes, CompactionGoal, Direction, DiskBudget, Engine, Entry,
+    EntryCheck, Error, Export, Factory, Feature, FileRange, FilterMemory, GcHooks, Health, Import,
+    Ingest, Ingested, Keyring, OpenOptions, Piece, Progress, Reclaimed, Scan, Snapshot,
     SstableVisitor, Stats, Unencrypted, VerifyReport,
 };
 
@@ -96,46 +96,17 @@ pub struct FaultInjectingFactory {
     pub fault_plan: Arc<FaultPlan>,
 }
 
-#[deny(clippy::missing_trait_methods)]
 impl Factory for FaultInjectingFactory {
     fn name(&self) -> &'static str {
         self.inner.name()
     }
 
-    fn supports_changes(&self) -> bool {
-        self.inner.supports_changes()
-    }
-
-    fn capabilities(&self) -> &'static [Capability] {
-        self.inner.capabilities()
-    }
-
-    fn limits_filter_memory(&self) -> bool {
-        self.inner.limits_filter_memory()
-    }
-
-    fn supports_concurrency(&self) -> bool {
-        self.inner.supports_concurrency()
-    }
-
-    fn supports_merge(&self) -> bool {
-        self.inner.supports_merge()
-    }
-
-    fn supports_range_options(&self) -> bool {
-        self.inner.supports_range_options()
+    fn features(&self) -> Vec<Feature> {
+        self.inner.features()
     }
 
     fn file_format(&self) -> Option<&'static str> {
         self.inner.file_format()
-    }
-
-    fn supports_pieces(&self) -> bool {
-        self.inner.supports_pieces()
-    }
-
-    fn supports_encryption(&self) -> bool {
-        self.inner.supports_encryption()
     }
 
     fn open(

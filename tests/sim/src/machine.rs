@@ -348,15 +348,17 @@ impl Machine {
             listener: Some(Box::new(place.listen(options.identity.storage_port))),
             network: Arc::new(place),
         };
+        // The simulated `sstable` comes first, so that pieces are read on the simulated disk.
+        let mut engines = messina::engines();
+        engines.insert(0, EngineKind::Sstable.factory(&self.disk));
         // Unoptimised, each caller would copy this large future on its stack.
-        let (control, seeds) = Box::pin(boot(env, options, factory, transport)).await?;
+        let (control, seeds) =
+            Box::pin(boot(env, options, factory, engines.into(), transport)).await?;
         let Control {
             shared,
             running,
             tasks,
         } = control;
-        let sstable = EngineKind::Sstable.factory(&self.disk);
-        shared.snapshots.use_simulated_engine(sstable);
         let mut shards = Vec::new();
         for seed in seeds {
             shards.push(ShardScope::new(&shared.env.fail_stop).call(|| seed.start())?);

@@ -6,10 +6,10 @@ use std::io::{self, BufRead, Read};
 use std::ops::Bound;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use backend::folder::Folder;
+use backend::directory::DatabaseDirectory;
 use backend::{
-    Bytes, Capability, Direction, Engine, Entry, Error, Factory, Gc, GcHooks, Goal, Health, Ingest,
-    Ingested, MAX_KEY_BYTES, MAX_VALUE_BYTES, OpenOptions, Progress, Scan, Snapshot, Stats,
+    Bytes, CompactionGoal, Direction, Engine, Entry, Error, Factory, Feature, Gc, GcHooks, Health,
+    Ingest, Ingested, MAX_KEY_BYTES, MAX_VALUE_BYTES, OpenOptions, Progress, Scan, Snapshot, Stats,
 };
 
 type Map = BTreeMap<Bytes, Bytes>;
@@ -22,8 +22,8 @@ impl Factory for NotebookFactory {
         "notebook"
     }
 
-    fn capabilities(&self) -> &'static [Capability] {
-        &[Capability::Persistent, Capability::CompactionSteps]
+    fn features(&self) -> Vec<Feature> {
+        vec![Feature::Persistent, Feature::CompactionSteps]
     }
 
     fn open(
@@ -31,12 +31,12 @@ impl Factory for NotebookFactory {
         options: &OpenOptions,
         hooks: Arc<dyn GcHooks>,
     ) -> Result<Arc<dyn Engine>, Error> {
-        let folder = Folder::open(&options.directory)?;
-        folder.refuse_foreign_files(|name| name == "map")?;
-        let map = read_map(&folder).map_err(|error| Error::io("read the notebook", error))?;
+        let directory = DatabaseDirectory::open(&options.directory)?;
+        directory.refuse_foreign_files(|name| name == "map")?;
+        let map = read_map(&directory).map_err(|error| Error::io("read the notebook", error))?;
         let page = Page {
             map: Arc::new(map),
-            folder: Arc::new(folder),
+            directory: Arc::new(directory),
         };
         let shared = Arc::new(Mutex::new(State {
             page: Some(page),
@@ -46,11 +46,11 @@ impl Factory for NotebookFactory {
     }
 }
 
-/// The map at one moment. The folder stays in use while somebody reads.
+/// The map at one moment. The directory stays in use while somebody reads.
 #[derive(Clone)]
 struct Page {
     map: Arc<Map>,
-    folder: Arc<Folder>,
+    directory: Arc<DatabaseDirectory>,
 }
 
 #[derive(Default)]
@@ -72,15 +72,15 @@ impl State {
 
     /// Writes a new map beside the old one, and turns the page when all of it is durable.
     fn install(&mut self, map: Map) -> Result<(), Error> {
-        let folder = Arc::clone(&self.page()?.folder);
-        if let Err(error) = write_map(&folder, &map) {
+        let directory = Arc::clone(&self.page()?.directory);
+        if let Err(error) = write_map(&directory, &map) {
             self.trouble = Some(error.to_string());
             return Err(Error::io("write the notebook", error));
         }
         self.trouble = None;
         self.page = Some(Page {
             map: Arc::new(map),
-            folder,
+            directory,
         });
         Ok(())
     }
@@ -119,10 +119,10 @@ impl Engine for Notebook {
     }
 
     /// Nothing is ever due. Rewriting everything shows the hooks every key.
-    fn compact(&self, goal: Goal) -> Result<Progress, Error> {
+    fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
         let mut state = lock(&self.shared);
         let old = Arc::clone(&state.page()?.map);
-        if goal == Goal::Due || old.is_empty() {
+        if goal == CompactionGoal::Due || old.is_empty() {
             return Ok(Progress::Idle);
         }
         let mut hooks = self.hooks.run(true);
@@ -329,8 +329,8 @@ fn bytes(map: &Map) -> u64 {
 }
 
 /// The file has each key and each value after its length.
-fn write_map(folder: &Folder, map: &Map) -> io::Result<()> {
-    folder.replace("map", |file| {
+fn write_map(directory: &DatabaseDirectory, map: &Map) -> io::Result<()> {
+    directory.replace("map", |file| {
         for part in map.iter().flat_map(|(key, value)| [key, value]) {
             let length = u32::try_from(part.len()).map_err(io::Error::other)?;
             file.write_all(&length.to_le_bytes())?;
@@ -340,8 +340,8 @@ fn write_map(folder: &Folder, map: &Map) -> io::Result<()> {
     })
 }
 
-fn read_map(folder: &Folder) -> io::Result<Map> {
-    let mut file = match File::open(folder.path().join("map")) {
+fn read_map(directory: &DatabaseDirectory) -> io::Result<Map> {
+    let mut file = match File::open(directory.path().join("map")) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Map::new()),
         opened => io::BufReader::new(opened?),
     };

@@ -2,6 +2,9 @@
 
 mod engine;
 
+#[global_allocator]
+static ALLOCATOR: messina::Allocator = messina::Allocator;
+
 fn main() -> std::process::ExitCode {
     let mut engines = messina::engines();
     engines.push(Box::new(engine::NotebookFactory));

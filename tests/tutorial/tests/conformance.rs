@@ -6,11 +6,11 @@ mod engine;
 use std::path::PathBuf;
 
 use backend::Factory;
-use backend::conformance::Subject;
+use backend::conformance::EngineUnderTest;
 
 struct Notebooks(tempfile::TempDir);
 
-impl Subject for Notebooks {
+impl EngineUnderTest for Notebooks {
     fn factory(&self) -> &dyn Factory {
         &engine::NotebookFactory
     }

@@ -280,7 +280,8 @@ fn is_even(key: &[u8]) -> bool {
 pub(super) fn discarded_ranges_come_back(under_test: &dyn EngineUnderTest) -> Checked {
     needs(under_test, Capability::Discards)?;
     // An engine that narrows the bounds of an SSTable can only estimate the entries within them.
-    let error_max = 20 * u64::from(under_test.factory().supports_range_options());
+    let error_max =
+        20 * u64::from(crate::Feature::RangeOptions.is_supported_by(under_test.factory()));
     let engine = open(under_test)?;
     for generation in 0..3 {
         put_numbers(&*engine, 0..1_000, generation, 1_000)?;

@@ -7,6 +7,7 @@ use encryption::Keyring;
 use crate::capability::Capability;
 use crate::engine::Engine;
 use crate::error::Error;
+use crate::feature::Feature;
 use crate::gc::GcHooks;
 use crate::open::{Factory, OpenOptions};
 
@@ -17,7 +18,7 @@ pub struct Encrypted<F> {
 }
 
 impl<F> Encrypted<F> {
-    /// Wraps a factory that [supports encryption](Factory::supports_encryption).
+    /// Wraps a factory that declares [`Feature::Encryption`].
     pub fn new(factory: F) -> Self {
         let keyring = Arc::new(Keyring::seeded(1));
         Self { factory, keyring }
@@ -25,9 +26,19 @@ impl<F> Encrypted<F> {
 }
 
 // It takes no other keyring, so it does not declare encryption itself.
+#[expect(
+    deprecated,
+    reason = "wrappers of earlier releases ask the former methods"
+)]
 impl<F: Factory> Factory for Encrypted<F> {
     fn name(&self) -> &'static str {
         self.factory.name()
+    }
+
+    fn features(&self) -> Vec<Feature> {
+        let mut features = self.factory.features();
+        features.retain(|feature| *feature != Feature::Encryption);
+        features
     }
 
     fn capabilities(&self) -> &'static [Capability] {

@@ -9,6 +9,7 @@ use super::report::{Failure, Missing, ensure};
 use crate::capability::Capability;
 use crate::engine::{CompactionGoal, Direction, Engine, Progress, Scan, Snapshot};
 use crate::error::Error;
+use crate::feature::Feature;
 use crate::gc::{GcHooks, KeepAll};
 use crate::open::OpenOptions;
 use crate::{Bytes, engine::Entry};
@@ -66,7 +67,7 @@ pub(super) fn needs(under_test: &dyn EngineUnderTest, capability: Capability) ->
 
 /// Whether the engine says that it can do this.
 pub(super) fn can(under_test: &dyn EngineUnderTest, capability: Capability) -> bool {
-    under_test.factory().capabilities().contains(&capability)
+    Feature::from(capability).is_supported_by(under_test.factory())
 }
 
 /// A key that sorts by its number.

@@ -177,7 +177,7 @@ pub(super) fn one_ingest_at_a_time(under_test: &dyn EngineUnderTest) -> Checked 
     let engine = open(under_test)?;
     let first = engine.ingest()?;
     let second = engine.ingest();
-    if under_test.factory().supports_concurrency() {
+    if crate::Feature::Concurrency.is_supported_by(under_test.factory()) {
         // C34 overrules C13.
         second?.abort();
     } else {

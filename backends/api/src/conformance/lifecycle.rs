@@ -361,6 +361,12 @@ pub(super) fn statistics_follow_the_data(under_test: &dyn EngineUnderTest) -> Ch
 
 /// Nobody may take for done what an engine cannot do.
 pub(super) fn what_is_missing_is_said(under_test: &dyn EngineUnderTest) -> Checked {
+    let factory = under_test.factory();
+    for warning in crate::feature_warnings(factory) {
+        // Such an engine keeps the contract. The line goes past the harness, which hides what passing tests print.
+        let line = format!("warning: engine {}: {warning}\n", factory.name());
+        std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).ok();
+    }
     let engine = open(under_test)?;
     put_numbers(&*engine, 0..300, 0, 100)?;
     let before = contents(&*engine.snapshot())?;

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use backend::conformance::{EngineUnderTest, FaultKind, Faults, WriteFault};
-use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
+use backend::{Engine, Error, Factory, Feature, GcHooks, OpenOptions};
 use backend_lsm::{FaultSwitch, LsmEngine, LsmFactory, Refusal};
 use parking_lot::Mutex;
 use tempfile::TempDir;
@@ -43,12 +43,8 @@ impl Factory for Remembering {
         self.factory.name()
     }
 
-    fn supports_changes(&self) -> bool {
-        true
-    }
-
-    fn capabilities(&self) -> &'static [Capability] {
-        self.factory.capabilities()
+    fn features(&self) -> Vec<Feature> {
+        self.factory.features()
     }
 
     fn open(

@@ -10,8 +10,8 @@ use backend::conformance::{
 };
 use backend::{
     Bytes, Capability, Changes, CompactionGoal, Direction, Engine, Entry, EntryCheck, Error,
-    Export, Factory, FileRange, GcHooks, Health, Import, Ingest, Ingested, KeepAll, OpenOptions,
-    Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
+    Export, Factory, Feature, FileRange, GcHooks, Health, Import, Ingest, Ingested, KeepAll,
+    OpenOptions, Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
 };
 use backend_memory::{Fault, MemoryFactory, SimulatedSstableFactory};
 use backend_sstable::Sizes;
@@ -38,6 +38,7 @@ enum Defect {
     TakesForeignChunks,
     HidesBadChunks,
     ForgetsChanges,
+    KeepsItsFilters,
 }
 
 /// Each defect and the check that must fail.
@@ -87,6 +88,7 @@ const EXPECTED_WITH_FILES: &[(Defect, &str)] = &[
     (Defect::HidesBadChunks, "bad_chunks_are_refused"),
     (Defect::ForgetsChanges, "imported_keys_are_changes"),
     (Defect::ForgetsChanges, "changes_are_what_came_later"),
+    (Defect::KeepsItsFilters, "filters_stay_within_their_limit"),
 ];
 
 #[test]
@@ -201,8 +203,8 @@ impl Factory for BrokenFactory {
         "broken"
     }
 
-    fn capabilities(&self) -> &'static [Capability] {
-        self.sound().capabilities()
+    fn features(&self) -> Vec<Feature> {
+        Capability::ALL.iter().copied().map(Feature::from).collect()
     }
 
     fn open(
@@ -248,6 +250,16 @@ impl Broken {
 }
 
 impl Engine for Broken {
+    fn limit_filter_memory(&self, bytes: u64) {
+        if self.defect != Defect::KeepsItsFilters {
+            self.inner.limit_filter_memory(bytes);
+        }
+    }
+
+    fn filter_memory(&self) -> backend::FilterMemory {
+        self.inner.filter_memory()
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         let value = self.inner.get(key)?;
         Ok(value.filter(|value| self.defect != Defect::LosesEmptyValues || !value.is_empty()))

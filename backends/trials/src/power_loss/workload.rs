@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Capability, CompactionGoal, Direction, DiskBudget, Engine, Error, Factory, KeepAll,
-    OpenOptions, Progress,
+    CompactionGoal, Direction, DiskBudget, Engine, Error, Factory, Feature, KeepAll, OpenOptions,
+    Progress,
 };
 
 pub(super) type Model = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -48,7 +48,7 @@ impl DiskBudget for FullDisk {
 
 /// The steps that an engine can do.
 pub(super) fn steps(factory: &dyn Factory) -> Vec<Step> {
-    let makes_checkpoints = factory.capabilities().contains(&Capability::Checkpoints);
+    let makes_checkpoints = Feature::Checkpoints.is_supported_by(factory);
     let mut steps = all_steps();
     steps.retain(|step| makes_checkpoints || *step != Step::Checkpoint);
     steps

@@ -14,6 +14,7 @@
 mod allocations;
 mod cases;
 mod node;
+mod renamed;
 
 use messina_benches::BenchResult;
 use messina_benches::arguments::{Arguments, option};
@@ -39,7 +40,11 @@ fn parse_arguments() -> Arguments {
                 "Replicas, on one thread and over TCP; several use QUORUM",
             )
             .default_value("1"),
-            option::<String>("engine", "The storage engine").default_value("sstable"),
+            option::<String>(
+                "engine",
+                "The storage engine; renamed is sstable as a custom one",
+            )
+            .default_value("sstable"),
             option::<u16>("in-flight", "Requests in flight")
                 .value_parser(clap::value_parser!(u16).range(1..=256))
                 .default_value("256"),
@@ -62,7 +67,8 @@ fn main() -> BenchResult {
     let role: Option<String> = arguments.optional("as");
     let in_flight: u16 = arguments.get("in-flight")?;
     let name: String = arguments.get("engine")?;
-    let engines = messina::engines();
+    let mut engines = messina::engines();
+    engines.push(Box::new(renamed::Renamed::default()));
     let Some(engine) = engines.iter().find(|engine| engine.name() == name) else {
         let names = Vec::from_iter(engines.iter().map(|engine| engine.name()));
         return Err(format!("--engine takes one of {}", names.join(", ")).into());

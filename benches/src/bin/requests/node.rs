@@ -76,7 +76,8 @@ impl Node {
             network: Arc::new(TcpNetwork { from: address }),
             listener: Some(Box::new(listener)),
         };
-        let (control, seeds) = boot(env, options, engine, transport).await?;
+        let (control, seeds) =
+            boot(env, options, engine, messina::engines().into(), transport).await?;
         let Control {
             shared,
             running,

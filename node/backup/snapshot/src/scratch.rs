@@ -39,7 +39,7 @@ pub struct Scratch {
 
 fn unknown_format(format: &str) -> StepError {
     StepError::Permanent(format!(
-        "the backup has files of the format `{format}`, which this release does not read; use a newer Messina"
+        "the backup has files of the format `{format}`, which no engine of this program reads; use a newer Messina, or a program with the engine that wrote them"
     ))
 }
 

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use backend::{Engine, Factory, OpenOptions};
+use backend::{Engine, Factory, Feature, OpenOptions};
 use cql_schema::StandbyState;
 use cql_types::{Space, TableId};
 use futures_util::future::LocalBoxFuture;
@@ -62,10 +62,8 @@ pub struct Snapshots {
     pub(crate) storage: Storage,
     /// The name of the node's engine.
     engine: &'static str,
-    /// They open checkpoints, also those from before a conversion. Snapshots are exports if the node's engine is not among them.
-    factories: Vec<Box<dyn Factory>>,
-    /// It stands in for `sstable` on a simulated disk.
-    simulated: OnceLock<Box<dyn Factory>>,
+    /// The engines of the program. They open checkpoints, also those from before a conversion, and read the pieces of backups.
+    factories: Arc<[Box<dyn Factory>]>,
     /// It is set by [`Self::run_expiry`], because the snapshots are opened before the cluster state is loaded.
     states: OnceLock<Arc<Published<ClusterState>>>,
     scratch_count: AtomicU64,
@@ -102,14 +100,13 @@ impl Snapshots {
         env: &Env,
         storage: &Storage,
         engine: &'static str,
-        factories: Vec<Box<dyn Factory>>,
+        factories: Arc<[Box<dyn Factory>]>,
     ) -> Result<Arc<Self>, StepError> {
         let this = Self {
             env: env.clone(),
             storage: storage.clone(),
             engine,
             factories,
-            simulated: OnceLock::new(),
             states: OnceLock::new(),
             scratch_count: AtomicU64::new(0),
             changing: Arc::default(),
@@ -393,16 +390,9 @@ impl Snapshots {
         }
     }
 
-    /// Lets a simulation take checkpoints and read pieces on its own disk. Call it before the shards start.
-    #[doc(hidden)]
-    pub fn use_simulated_engine(&self, factory: Box<dyn Factory>) {
-        assert!(self.simulated.set(factory).is_ok(), "it is set once");
-    }
-
     fn find_factory(&self, is_it: impl Fn(&dyn Factory) -> bool) -> Option<&dyn Factory> {
-        let mut factories = self.simulated.get().into_iter().chain(&self.factories);
-        let found = factories.find(|factory| is_it(&***factory))?;
-        Some(&**found)
+        let mut factories = self.factories.iter().map(|factory| &**factory);
+        factories.find(|factory| is_it(*factory))
     }
 
     fn factory(&self, engine: &str) -> Option<&dyn Factory> {
@@ -427,15 +417,19 @@ impl Snapshots {
         format!(".scratch-{number}")
     }
 
+    fn has(&self, feature: Feature) -> bool {
+        self.factory(self.engine)
+            .is_some_and(|factory| feature.is_supported_by(factory))
+    }
+
     /// Whether the node's engine follows `compaction`, `compression` and `bloom_filter_fp_chance`.
     pub(crate) fn supports_table_options(&self) -> bool {
-        self.factory(self.engine)
-            .is_some_and(Factory::supports_range_options)
+        self.has(Feature::RangeOptions)
     }
 
     /// Whether new snapshots are checkpoints.
     pub(crate) fn takes_checkpoints(&self) -> bool {
-        self.factory(self.engine).is_some()
+        self.has(Feature::Checkpoints) && self.has(Feature::Persistent)
     }
 
     /// The engine of a checkpoint. Blocks.
@@ -452,7 +446,7 @@ impl Snapshots {
                 };
                 // A checkpoint from before a conversion may be of an engine that takes no keyring.
                 let keyring = self.env.keyring.clone();
-                let keyring = keyring.filter(|_| factory.supports_encryption());
+                let keyring = keyring.filter(|_| Feature::Encryption.is_supported_by(factory));
                 let hooks = node_storage::offline_hooks();
                 node_storage::with_decompression(
                     factory.open_with_keyring(&options, hooks, keyring)?,

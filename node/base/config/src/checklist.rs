@@ -121,7 +121,6 @@ fn durability(config: &Config) -> Vec<(Check, bool)> {
             checks::COMMITLOG_SYNC,
             options.commitlog_sync == CommitlogSync::Periodic,
         ),
-        (checks::MEMORY_ENGINE, options.backend == "memory"),
         (checks::STARTUP_OVERRIDE, is_overridden),
         (checks::RELATIVE_DIRECTORY, is_relative),
         (checks::AUTO_SNAPSHOT, !options.auto_snapshot),

@@ -109,7 +109,7 @@ checks! {
         "commitlog_sync is periodic, so up to commitlog_sync_period_in_ms of acknowledged writes can be lost on power failure, and about the last 10 ms on kill -9",
         "set it to batch";
     MEMORY_ENGINE = "memory-engine", CRITICAL,
-        "the storage engine `memory` persists nothing",
+        "the storage engine persists nothing",
         "replace the node with one whose backend is sstable";
     STARTUP_OVERRIDE = "startup-override", WARNING,
         "an option that overrides a startup check is still set",

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use backend::{Capability, Factory};
+use backend::{Factory, Feature};
 use node_api::AdminApi;
 use node_env::{Published, TaskGroup};
 use node_maintenance::{
@@ -118,7 +118,7 @@ fn storage_admin(node: &NodeShared, engine: &dyn Factory, task_log: TaskLog) -> 
         storage: node.storage.clone(),
         requests: node.requests.clone(),
         recall: node.recall.clone(),
-        has_compaction_steps: engine.capabilities().contains(&Capability::CompactionSteps),
+        has_compaction_steps: Feature::CompactionSteps.is_supported_by(engine),
         task_log,
         encryption: node.encryption_monitor(),
         backup_keys: backup_keys(node),

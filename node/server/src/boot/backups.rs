@@ -3,7 +3,6 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use backend::{Capability, Factory};
 use node_archive::UndeliveredScan;
 use node_backup_jobs::JobContext;
 use node_cluster::ClusterState;
@@ -15,12 +14,11 @@ use node_rpc::{Handlers, Reply, verb};
 use node_snapshot::{
     AutoSnapshots, BackupService, BackupTasks, FailingBuild, QueuedScan, Settlement, Snapshots,
 };
-use node_storage::Storage;
 use node_views::ViewBuilds;
 use tokio::sync::{Semaphore, mpsc};
 
 use super::shared::NodeShared;
-use crate::error::{BootContext as _, BootError};
+use crate::error::BootError;
 use crate::tasks::spawn_until_stopped;
 
 /// A node works on so many exports or imports at once, and on as many tasks of restores: one for every four shards, within
@@ -35,22 +33,6 @@ const JOB_STEPS_MAX: usize = 8;
 /// An upload reads so many parts at once: one for every two shards, within these bounds.
 const PARTS_MIN: usize = 2;
 const PARTS_MAX: usize = 16;
-
-pub(super) fn open_snapshots(
-    env: &Env,
-    storage: &Storage,
-    factory: &dyn Factory,
-) -> Result<Arc<Snapshots>, BootError> {
-    let has_checkpoints = |one: &dyn Factory| {
-        [Capability::Checkpoints, Capability::Persistent]
-            .iter()
-            .all(|needed| one.capabilities().contains(needed))
-    };
-    // The caller's factory is only borrowed, so the engine of another program writes exports.
-    let mut engines = backend_engines::engines();
-    engines.retain(|one| has_checkpoints(&**one));
-    Snapshots::open(env, storage, factory.name(), engines).context("read the snapshots")
-}
 
 pub(super) fn retention(
     snapshots: Arc<Snapshots>,

@@ -29,7 +29,8 @@ impl OfflineTables {
         let env = &mut env.clone();
         let keys = keys::load(env, &options.config).await?;
         keys::open_keyring(env, &options, factory, keys.as_deref())?;
-        let opened = open(env, &options.storage, factory, &tasks).await?;
+        // No snapshot is taken or opened, so no other engine is needed.
+        let opened = open(env, &options.storage, factory, Arc::default(), &tasks).await?;
         let options = stored_names::keep(options, &opened.system_cache)?;
         let local = identity::identify(env, &options, &opened.system_cache)?;
         Ok(Self {

@@ -13,7 +13,6 @@ use node_membership::strong_replicas::RaftLossFile;
 use node_snapshot::Snapshots;
 use node_storage::{Storage, StorageOptions};
 
-use super::backups::open_snapshots;
 use super::losses::{self, refusal};
 use crate::error::{BootContext, BootError};
 use crate::tasks::spawn_until_stopped;
@@ -34,6 +33,7 @@ pub(super) async fn open(
     env: &Env,
     options: &StorageOptions,
     factory: &dyn Factory,
+    engines: Arc<[Box<dyn Factory>]>,
     tasks: &TaskGroup,
 ) -> Result<Opened, BootError> {
     env.clock.expect_peers();
@@ -79,7 +79,8 @@ pub(super) async fn open(
     };
     let system_cache = system_cache.with(&later);
     Ok(Opened {
-        snapshots: open_snapshots(env, &storage, factory)?,
+        snapshots: Snapshots::open(env, &storage, factory.name(), engines)
+            .context("read the snapshots")?,
         storage,
         store,
         system_cache,

@@ -15,7 +15,7 @@ mod hooks;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use backend::{Capability, Engine, Factory, OpenOptions};
+use backend::{Engine, Factory, Feature, OpenOptions};
 use node_env::{Env, FileError};
 
 pub use self::copy::{ConversionProgress, ConversionStage, Converted};
@@ -151,8 +151,7 @@ fn find<'a>(
     engines: &'a [Box<dyn Factory>],
     name: &str,
 ) -> Result<&'a dyn Factory, ConversionError> {
-    let is_persistent =
-        |engine: &&dyn Factory| engine.capabilities().contains(&Capability::Persistent);
+    let is_persistent = |engine: &&dyn Factory| Feature::Persistent.is_supported_by(*engine);
     let persistent = engines.iter().map(|engine| &**engine).filter(is_persistent);
     let found = persistent.clone().find(|engine| engine.name() == name);
     found.ok_or_else(|| ConversionError::UnknownEngine {

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU32, AtomicUsize, Ordering};
 
-use backend::{Capability, Direction, Engine, Factory, OpenOptions};
+use backend::{Direction, Engine, Factory, Feature, OpenOptions};
 use cql_types::{Space, WriteTime};
 use node_env::files::FileLock;
 use node_env::{Env, FileError, Files, LoopHandle, Rng as _, offload};
@@ -85,6 +85,7 @@ pub(crate) struct Node {
     pub(crate) cpu_priority: Arc<CpuPriority>,
     pub(crate) catalogs: Catalogs,
     pub(crate) ranges: Arc<KeyRanges>,
+    pub(crate) is_persistent: bool,
     /// Whether the engine follows the options in `ranges`.
     pub(crate) has_range_options: bool,
     /// Whether Zstandard is applied to each row. An engine that merges or compresses by itself needs plain rows.
@@ -145,7 +146,8 @@ impl Node {
             directories::claim(&*env.files, &options, factory, &mut rng)?;
         let format = Arc::new(FormatVersion::new(&env.files, &options, version));
         ConversionFiles::new(&*env.files, &options).settle(factory.name())?;
-        if !factory.capabilities().contains(&Capability::Persistent) {
+        let is_persistent = Feature::Persistent.is_supported_by(factory);
+        if !is_persistent {
             forget_logs(env, &options, factory.name())?;
         }
         let disk = DiskSpace::open(env, &options);
@@ -244,10 +246,14 @@ impl Node {
             cpu_priority,
             catalogs,
             ranges: Arc::clone(&hooks.ranges),
-            has_range_options: factory.supports_range_options(),
-            compresses_rows: !factory.supports_range_options() && !factory.supports_merge(),
+            is_persistent,
+            has_range_options: Feature::RangeOptions.is_supported_by(factory),
+            compresses_rows: !Feature::RangeOptions.is_supported_by(factory)
+                && !Feature::Merge.is_supported_by(factory),
             // Without properties, a flush would not know what the files have.
-            file_format: factory.file_format().filter(|_| factory.supports_merge()),
+            file_format: factory.file_format().filter(|_| {
+                Feature::Files.is_supported_by(factory) && Feature::Merge.is_supported_by(factory)
+            }),
             counters,
             flush_workers,
             local_log,

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use backend::Factory;
+use backend::{Factory, Feature};
 use cql_mutation::PART_BYTES;
 use cql_types::length_usize;
 
@@ -84,7 +84,8 @@ impl StorageOptions {
 
     /// The flush workers of the shards; without any, the node's one worker flushes for all.
     pub(crate) fn shard_workers(&self, factory: &dyn Factory) -> usize {
-        if factory.supports_concurrency() && factory.supports_merge() {
+        if Feature::Concurrency.is_supported_by(factory) && Feature::Merge.is_supported_by(factory)
+        {
             self.shards as usize
         } else {
             0

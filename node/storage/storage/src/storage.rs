@@ -617,6 +617,12 @@ impl Storage {
         .concat()
     }
 
+    /// Whether the engine's data outlives the process.
+    #[must_use]
+    pub fn is_persistent(&self) -> bool {
+        self.node.is_persistent
+    }
+
     /// The engine, for statistics, checkpoints and verification. Only the flush workers write it.
     #[must_use]
     pub fn engine(&self) -> &Arc<dyn Engine> {

@@ -82,6 +82,7 @@ pub(super) async fn report(node: &MonitorContext) -> NodeChecklist {
             checks::ANSWERS_ALONE,
             has_peers && !config.options.require_lease_to_answer_alone,
         ),
+        (checks::MEMORY_ENGINE, !node.storage.is_persistent()),
         (checks::BACKUP_SCHEDULE, !has_backups),
         (checks::UPGRADE_HELD, upgrade::is_held(node)),
     ];

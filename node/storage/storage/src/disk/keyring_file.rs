@@ -11,7 +11,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use backend::Factory;
+use backend::{Factory, Feature};
 use encryption::{KeyId, Keyring, MasterKeys, Random};
 use node_env::files::{read_optional, replace_file};
 use node_env::{Env, FileError, FileErrorKind, Files, SyncPoint};
@@ -99,7 +99,7 @@ impl KeyringFile {
         factory: &dyn Factory,
         masters: &MasterKeys,
     ) -> Result<Self, KeyringError> {
-        if !factory.supports_encryption() {
+        if !Feature::Encryption.is_supported_by(factory) {
             return Err(KeyringError::Unsupported(factory.name()));
         }
         let copies = Copies::of(env, &options.directory);

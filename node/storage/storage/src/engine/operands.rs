@@ -1,4 +1,4 @@
-//! Rows as merge operands, by which a flush reads nothing, in an engine that [supports them](backend::Factory::supports_merge).
+//! Rows as merge operands, by which a flush reads nothing, in an engine that [supports them](backend::Feature::Merge).
 //!
 //! # Invariants
 //! * Only whole rows of user tables, and their Paxos state, become operands. Headers, chunks, heads, parts and view rows are put.

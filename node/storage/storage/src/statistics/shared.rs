@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use backend::{Capability, CompactionGoal, Factory, Progress};
+use backend::{CompactionGoal, Factory, Feature, Progress};
 use cql_mutation::PurgePolicy;
 use cql_schema::TableOptions;
 use cql_types::{Space, WriteTime};
@@ -69,9 +69,8 @@ impl Statistics {
         spaces: &Arc<PurgeRules>,
         watermarks: &Arc<PurgeWatermarks>,
     ) -> Arc<Self> {
-        let can = |capability| factory.capabilities().contains(&capability);
-        let supports_merge = factory.supports_merge();
-        let mut saved = if can(Capability::Persistent) {
+        let supports_merge = Feature::Merge.is_supported_by(factory);
+        let mut saved = if Feature::Persistent.is_supported_by(factory) {
             Saved::load(env, &options.directory)
         } else {
             Saved::default()
@@ -103,8 +102,8 @@ impl Statistics {
             supports_merge,
             has_new_sstables: AtomicBool::new(supports_merge),
             unpurged: UnpurgedSpaces::default(),
-            engine_discards: can(Capability::Discards),
-            engine_limits_filters: factory.limits_filter_memory(),
+            engine_discards: Feature::Discards.is_supported_by(factory),
+            engine_limits_filters: Feature::FilterMemory.is_supported_by(factory),
         };
         for range in spaces.rules().dead_ranges() {
             statistics.forget_range(range);

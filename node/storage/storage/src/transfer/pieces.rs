@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use backend::{Bytes, Engine, Factory, Import, Piece, Snapshot};
+use backend::{Bytes, Engine, Factory, Feature, Import, Piece, Snapshot};
 use cql_types::Space;
 
 use super::file_stream::file_range;
@@ -27,7 +27,7 @@ pub struct Pieces {
 pub fn piece_format(factory: &dyn Factory) -> Option<String> {
     let files = factory
         .file_format()
-        .filter(|_| factory.supports_pieces())?;
+        .filter(|_| Feature::Pieces.is_supported_by(factory))?;
     Some(format!("{files} rows-{}", StoredRows::FORMAT))
 }
 

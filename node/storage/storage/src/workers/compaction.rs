@@ -13,7 +13,7 @@ mod schedule;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use backend::{DiskBudget, Factory, Progress};
+use backend::{DiskBudget, Factory, Feature, Progress};
 use node_env::{Env, Loop, LoopPoll, Phase, Priority, Spawn};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -53,10 +53,10 @@ impl Compactor {
         factory: &dyn Factory,
         node: CompactionContext,
     ) -> Self {
-        let is_concurrent = factory.supports_concurrency();
+        let is_concurrent = Feature::Concurrency.is_supported_by(factory);
         // Scans suggest merges to an engine that rewrites single files, and wake nobody.
         let works_by_time = is_concurrent
-            || factory.supports_merge()
+            || Feature::Merge.is_supported_by(factory)
             || node.engine.rewrite_backlog_bytes().is_some();
         let count = if is_concurrent { options.shards } else { 1 };
         let background = env.background.clone();
@@ -69,7 +69,7 @@ impl Compactor {
             is_concurrent,
             // Simulations shrink all sizes with the memtables.
             data_bytes_min: POOL_DATA_BYTES_MIN.min(options.memtable_bytes / 16),
-            is_held: AtomicBool::new(factory.supports_range_options()),
+            is_held: AtomicBool::new(Feature::RangeOptions.is_supported_by(factory)),
             requests: Mutex::new(Some(Vec::new())),
         });
         pool.start_thread(0);

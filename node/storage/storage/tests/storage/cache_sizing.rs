@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use backend::{Capability, Engine, Factory, GcHooks, OpenOptions};
+use backend::{Engine, Factory, Feature, GcHooks, OpenOptions};
 use backend_memory::{EngineKind, SimulatedSstableFactory};
 use cql_mutation::{ClusteringKey, Liveness, PartitionUpdate, Partitions, ReadCommand, RowBuilder};
 use cql_schema::{ColumnNumber, Table};
@@ -170,8 +170,8 @@ impl Factory for OnRealFiles {
         self.0.name()
     }
 
-    fn capabilities(&self) -> &'static [Capability] {
-        self.0.capabilities()
+    fn features(&self) -> Vec<Feature> {
+        self.0.features()
     }
 
     fn open(

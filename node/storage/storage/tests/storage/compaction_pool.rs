@@ -8,7 +8,7 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use backend::{
-    Bytes, Capability, CompactionGoal, Engine, Error, Factory, GcHooks, Health, Ingest,
+    Bytes, Capability, CompactionGoal, Engine, Error, Factory, Feature, GcHooks, Health, Ingest,
     OpenOptions, Progress, Snapshot, Stats,
 };
 use backend_memory::{EngineKind, Fault};
@@ -195,12 +195,9 @@ impl Factory for FaultyFactory {
         self.0.name()
     }
 
-    fn capabilities(&self) -> &'static [Capability] {
-        self.0.capabilities()
-    }
-
-    fn supports_concurrency(&self) -> bool {
-        true
+    fn features(&self) -> Vec<Feature> {
+        let basic = Capability::ALL.iter().copied().map(Feature::from);
+        basic.chain([Feature::Concurrency]).collect()
     }
 
     fn open(

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use backend::{Capability, Engine, Factory, GcHooks, OpenOptions};
+use backend::{Engine, Factory, Feature, GcHooks, OpenOptions};
 use backend_memory::{EngineKind, MemoryDisk, MemoryFactory};
 use encryption::MasterKeys;
 use node_env::files::{Access, Crash, Fault, SyncFault, read_all};
@@ -239,8 +239,8 @@ impl Factory for Renamed {
         self.0
     }
 
-    fn capabilities(&self) -> &'static [Capability] {
-        self.1.capabilities()
+    fn features(&self) -> Vec<Feature> {
+        self.1.features()
     }
 
     fn open(

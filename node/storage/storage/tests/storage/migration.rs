@@ -156,7 +156,7 @@ fn a_memtable_is_not_read_beside_the_flush_that_purged_what_hid_it() {
                 tokio::time::sleep(std::time::Duration::from_millis(1)).await;
             }
             // A flush of operands purges nothing.
-            let dropped = u64::from(!world.factory().supports_merge());
+            let dropped = u64::from(!backend::Feature::Merge.is_supported_by(&*world.factory()));
             assert_eq!(instance.storage.counters().rows_dropped.get(), dropped);
         });
     }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use backend::{
-    Age, Capability, CompactionGoal, Engine, Error, Factory, Gc, GcHooks, GcRun, MergeOperator,
-    OpenOptions, OtherVersions, PrefixExtractor, PropertyHooks,
+    Age, Capability, CompactionGoal, Engine, Error, Factory, Feature, Gc, GcHooks, GcRun,
+    MergeOperator, OpenOptions, OtherVersions, PrefixExtractor, PropertyHooks,
 };
 use backend_memory::{EngineKind, Operation};
 use cql_mutation::{
@@ -330,12 +330,9 @@ impl Factory for Interrupting<Box<dyn Factory>> {
         self.inner.name()
     }
 
-    fn capabilities(&self) -> &'static [Capability] {
-        self.inner.capabilities()
-    }
-
-    fn supports_merge(&self) -> bool {
-        true
+    fn features(&self) -> Vec<Feature> {
+        let basic = Capability::ALL.iter().copied().map(Feature::from);
+        basic.chain([Feature::Merge]).collect()
     }
 
     fn open(

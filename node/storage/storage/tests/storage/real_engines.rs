@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use backend::{Capability, Engine, Factory, GcHooks, OpenOptions};
+use backend::{Engine, Factory, Feature, GcHooks, OpenOptions};
 use cql_mutation::{
     CellRef, ClusteringKey, Deletion, Mutation, PartitionUpdateBuilder, RowBuilder,
 };
@@ -25,20 +25,8 @@ impl Factory for OnRealFiles {
         self.0.name()
     }
 
-    fn capabilities(&self) -> &'static [Capability] {
-        self.0.capabilities()
-    }
-
-    fn supports_concurrency(&self) -> bool {
-        self.0.supports_concurrency()
-    }
-
-    fn supports_merge(&self) -> bool {
-        self.0.supports_merge()
-    }
-
-    fn supports_range_options(&self) -> bool {
-        self.0.supports_range_options()
+    fn features(&self) -> Vec<Feature> {
+        self.0.features()
     }
 
     fn open(
