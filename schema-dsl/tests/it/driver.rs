@@ -34,3 +34,29 @@ fn a_tuple_that_rust_cannot_print_is_reported() {
         );
     }
 }
+
+#[test]
+fn a_write_that_could_never_succeed_is_deprecated() {
+    let deprecated = |options: &str| {
+        let mut sources = Sources::new();
+        sources.add(
+            "a.tables",
+            format!(
+                "keyspace k {{ replication = 1 }}\ntable k.t {{\n{options}\npartition id int\n\
+                 column team int? @check(\"NOT NULL\")\ncolumn age int?\n}}"
+            ),
+        );
+        let code = codegen::scylla::generate(&compile(&sources).0).0;
+        let lines = Vec::from_iter(code.lines().map(str::trim));
+        let constants = lines
+            .windows(2)
+            .filter(|pair| pair[0].starts_with("#[deprecated"));
+        let names = constants.filter_map(|pair| pair[1].strip_suffix(": &str = \"\";"));
+        Vec::from_iter(names.map(|name| name.replace("pub const ", "")))
+    };
+    assert_eq!(deprecated(""), ["CLEAR_TEAM", "SET_AGE"]);
+    assert_eq!(
+        deprecated("options { transactional_mode = full }"),
+        ["CLEAR_TEAM"]
+    );
+}

@@ -4,7 +4,7 @@ use super::types::{Scope, field_name};
 use crate::ast::Role;
 use crate::codegen::table_code::{is_counter, is_optional};
 use crate::codegen::writer::Writer;
-use crate::model::{Column, Field, Table, Type};
+use crate::model::{Column, Constraint, Field, Table, Type};
 use crate::names;
 
 /// What a function does with its statement: the function of `support`, and its result.
@@ -21,6 +21,8 @@ struct Clause {
     cql: String,
     arguments: Vec<String>,
     values: Vec<String>,
+    /// Why a cluster refuses the statement, whatever its values are.
+    refusal: Option<String>,
 }
 
 impl Clause {
@@ -36,6 +38,7 @@ impl Clause {
                 .iter()
                 .map(|(name, _)| format!("&{name}"))
                 .collect(),
+            refusal: None,
         }
     }
 
@@ -45,6 +48,7 @@ impl Clause {
             cql: format!("{} {}", self.cql, key.cql),
             arguments: [key.arguments.clone(), self.arguments].concat(),
             values: [self.values, key.values.clone()].concat(),
+            refusal: self.refusal,
         }
     }
 }
@@ -67,6 +71,7 @@ impl<'w, 'a> Statements<'w, 'a> {
                 cql: format!("WHERE {}", joined(&columns, " = ?", " AND ")),
                 arguments: vec![format!("key: &{ty}")],
                 values: fields("key", &columns),
+                refusal: None,
             }
         };
         let whole = if table.has(Role::Clustering) {
@@ -90,23 +95,59 @@ impl<'w, 'a> Statements<'w, 'a> {
 
     fn function(&mut self, (call, result): Action, doc: &str, name: &str, clause: Clause) {
         let constant = name.to_uppercase();
-        self.out.blank();
-        self.out.doc(&format!("The statement of [`{name}`]."));
-        self.out
-            .line(&format!("pub const {constant}: &str = {:?};", clause.cql));
-        self.out.blank();
-        self.out.doc(doc);
         let arguments = [
             vec!["session: &support::CachingSession".to_owned()],
             clause.arguments,
         ]
         .concat();
-        let body = format!(
-            "let values: support::Values<'_> = &[{}];\nsupport::{call}(session, {constant}, values).await",
-            clause.values.join(", ")
-        );
+        self.out.blank();
+        let body = if let Some(why) = &clause.refusal {
+            // Both names stay, so that programs which use them still compile.
+            let deprecated = format!("#[deprecated = {why:?}]");
+            self.out.doc(&format!("[`{name}`] has no statement."));
+            self.out.line(&deprecated);
+            self.out
+                .line(&format!("pub const {constant}: &str = \"\";"));
+            self.out.blank();
+            self.out.doc("Always fails, without a request.");
+            self.out.line(&deprecated);
+            self.out
+                .line("#[allow(unused_variables, reason = \"generated\")]");
+            format!(
+                "use ::scylla::errors::{{DbError, RequestAttemptError}};\n\
+                 let why = {why:?};\n\
+                 Err(RequestAttemptError::DbError(DbError::Invalid, why.to_owned()).into())"
+            )
+        } else {
+            self.out.doc(&format!("The statement of [`{name}`]."));
+            self.out
+                .line(&format!("pub const {constant}: &str = {:?};", clause.cql));
+            self.out.blank();
+            self.out.doc(doc);
+            format!(
+                "let values: support::Values<'_> = &[{}];\nsupport::{call}(session, {constant}, values).await",
+                clause.values.join(", ")
+            )
+        };
         self.out
             .function(&format!("pub async fn {name}"), &arguments, result, &body);
+    }
+
+    /// Why a cluster refuses each INSERT or UPDATE that names only these columns.
+    fn refusal(&self, written: &[&Column]) -> Option<String> {
+        let model = self.scope.model;
+        // `self.table` may lack its extensions.
+        let table = model.table(&self.table.keyspace, &self.table.name)?;
+        if model.is_strongly_consistent(table) && !table.has_counters() {
+            return None;
+        }
+        let left_out = table.columns.iter().find(|column| {
+            is_not_null(column) && written.iter().all(|one| one.name != column.name)
+        })?;
+        Some(format!(
+            "every INSERT and UPDATE must set the NOT NULL column `{}`; use a statement that does",
+            left_out.name
+        ))
     }
 
     pub(super) fn readers(&mut self) {
@@ -205,6 +246,7 @@ impl<'w, 'a> Statements<'w, 'a> {
             ),
             arguments: vec!["row: &Row".to_owned()],
             values: fields("row", &all),
+            refusal: self.refusal(&all),
         };
         let unset = all.iter().map(|column| {
             let field = format!("row.{}", field_name(&column.name));
@@ -244,6 +286,7 @@ impl<'w, 'a> Statements<'w, 'a> {
                 ),
                 arguments: vec!["statics: &Static".to_owned()],
                 values: fields("statics", &statics),
+                refusal: self.refusal(&statics),
             };
             let doc = "Writes the static columns of a partition: absent values are deleted.";
             self.function(WRITE, doc, "upsert_static", clause.at(&self.partition));
@@ -265,7 +308,13 @@ impl<'w, 'a> Statements<'w, 'a> {
         } else {
             &self.primary_key
         };
-        let clause = clause.at(key);
+        let mut clause = clause.at(key);
+        clause.refusal = if clause.cql.starts_with("DELETE") {
+            let why = || format!("`{}` is NOT NULL; delete the whole row", column.name);
+            is_not_null(column).then(why)
+        } else {
+            self.refusal(&[column])
+        };
         let function = format!("{verb}_{}", names::bare_snake(&column.name));
         self.function(
             WRITE,
@@ -384,6 +433,10 @@ pub(super) fn columns<'a>(table: &'a Table, roles: &[Role]) -> Vec<&'a Column> {
         .iter()
         .flat_map(|role| table.with_role(*role))
         .collect()
+}
+
+fn is_not_null(column: &Column) -> bool {
+    column.constraints.contains(&Constraint::NOT_NULL)
 }
 
 fn joined(columns: &[&Column], suffix: &str, separator: &str) -> String {
