@@ -88,7 +88,7 @@ pub struct Control {
 
 /// Opens the directory and brings the node to where its shards can be started.
 ///
-/// `factory` opens the data. Snapshots and restores use `engines`, which are all that the program has.
+/// `factory` opens the data. Snapshots and restores use the first of `engines` that reads their files.
 ///
 /// # Errors
 /// [`BootError`] names the step, what went wrong and what to do.

@@ -35,7 +35,8 @@ pub(crate) fn log_missing(factory: &dyn Factory, opened: &dyn Engine) {
 /// A call of the borrowed factories. `None` ends the thread that has them.
 type Call = Option<Box<dyn FnOnce(&[Box<dyn Factory>]) + Send>>;
 
-/// Runs `body` with factories that any thread may keep, as snapshots and restores must.
+/// Runs `body` with factories that any thread may keep, as snapshots and restores must. The built-in engines follow
+/// those of the program, so that every program reads their snapshots and backups.
 ///
 /// `main` only borrows its engines, and its signature is stable. So a scoped thread keeps the borrow and opens the
 /// databases. Only that call goes through it, and it fails as closed once `body` has ended.
@@ -53,7 +54,7 @@ pub(crate) fn with_shared<T>(
             calls: calls.clone(),
         }) as Box<dyn Factory>
     });
-    let shared = shared.collect();
+    let shared = shared.chain(backend_engines::engines()).collect();
     thread::scope(|scope| {
         let serve = move || {
             while let Ok(Some(call)) = queue.recv() {
@@ -153,5 +154,12 @@ mod tests {
             Ok(shared)
         });
         assert!(matches!(open(&*kept.unwrap()[1]), Err(Error::Closed)));
+    }
+
+    #[test]
+    fn the_built_in_engines_follow_those_of_the_program() {
+        let shared = with_shared(&[Box::new(Panicking)], Ok).unwrap();
+        let names = Vec::from_iter(shared.iter().map(|engine| engine.name()));
+        assert_eq!(names, ["panicking", "sstable", "lsm", "fjall", "memory"]);
     }
 }

@@ -260,8 +260,8 @@ fn start(given: Invocation<'_>) -> ExitCode {
     let Some(engine) = known.find(|engine| engine.name() == config.options.backend) else {
         unreachable!("the configuration names one of {names:?}");
     };
-    let ended = with_shared(engines, |engines| {
-        run_node(*config, arguments, engines, &**engine, &log, file_limit)
+    let ended = with_shared(engines, |all| {
+        run_node(*config, arguments, names, all, &**engine, &log, file_limit)
     });
     if let Err(error) = &ended {
         tracing::error!("{error}");
@@ -457,6 +457,7 @@ fn reload_config(arguments: &[OsString], engines: &[&'static str]) -> Result<Con
 fn run_node(
     config: Config,
     arguments: Vec<OsString>,
+    names: Vec<&'static str>,
     engines: Arc<[Box<dyn Factory>]>,
     engine: &dyn Factory,
     log: &Log,
@@ -482,7 +483,6 @@ fn run_node(
     let fail_stop = env.fail_stop.clone();
     let _whole = fail_stop.guard("controlling the node");
     let log_levels = Arc::clone(&log.levels);
-    let names = Vec::from_iter(engines.iter().map(|engine| engine.name()));
     let reload_config = Arc::new(move || reload_config(&arguments, &names));
     runtime.block_on(run(
         config,

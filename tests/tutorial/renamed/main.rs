@@ -1,14 +1,18 @@
-//! A node whose only engine is `sstable` under another name, through the stable API alone.
+//! A node that has `sstable` under another name, through the stable API alone. Its other engines depend on `--backend`.
+
+#[path = "../src/engine.rs"]
+mod engine;
 
 use std::io::Write as _;
 use std::sync::Arc;
 
-use backend::{Engine, Error, Factory, Feature, GcHooks, Keyring, OpenOptions};
+use backend::{Capability, Engine, Error, Factory, Feature, GcHooks, Keyring, OpenOptions};
 
 #[global_allocator]
 static ALLOCATOR: messina::Allocator = messina::Allocator;
 
-struct Renamed(Box<dyn Factory>);
+/// Wraps a factory, and hides a feature of it if one is given.
+struct Renamed(Box<dyn Factory>, Option<Feature>);
 
 impl Factory for Renamed {
     fn name(&self) -> &'static str {
@@ -16,7 +20,9 @@ impl Factory for Renamed {
     }
 
     fn features(&self) -> Vec<Feature> {
-        self.0.features()
+        let mut features = self.0.features();
+        features.retain(|feature| Some(*feature) != self.1);
+        features
     }
 
     fn file_format(&self) -> Option<&'static str> {
@@ -45,6 +51,40 @@ impl Factory for Renamed {
     }
 }
 
+/// An engine of release 0.5 that declares checkpoints and makes none, as a wrapper does that lacks the method.
+struct Overstated;
+
+impl Factory for Overstated {
+    fn name(&self) -> &'static str {
+        "overstated"
+    }
+
+    fn capabilities(&self) -> &'static [Capability] {
+        &[
+            Capability::Persistent,
+            Capability::CompactionSteps,
+            Capability::Checkpoints,
+        ]
+    }
+
+    fn open(
+        &self,
+        options: &OpenOptions,
+        hooks: Arc<dyn GcHooks>,
+    ) -> Result<Arc<dyn Engine>, Error> {
+        engine::NotebookFactory.open(options, hooks)
+    }
+}
+
 fn main() -> std::process::ExitCode {
-    messina::main(&[Box::new(Renamed(messina::engines().remove(0)))])
+    let is_chosen = |name: &str| std::env::args_os().any(|word| word == name);
+    let sstable = || messina::engines().remove(0);
+    if is_chosen("overstated") {
+        messina::main(&[Box::new(Overstated)])
+    } else if is_chosen("sstable") {
+        let plain = Renamed(sstable(), Some(Feature::Encryption));
+        messina::main(&[Box::new(plain), sstable()])
+    } else {
+        messina::main(&[Box::new(Renamed(sstable(), None))])
+    }
 }

@@ -1,4 +1,5 @@
-//! `sstable` keeps every feature when another program registers it under another name.
+//! `sstable` keeps every feature when another program registers it under another name, and the programs of
+//! release 0.5 keep their snapshots and backups.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::Write as _;
@@ -6,14 +7,19 @@ use std::time::Duration;
 
 use messina_tests::HANG_TIMEOUT;
 use messina_tests::node::Node;
+use tempfile::NamedTempFile;
 use tokio::time::{sleep, timeout};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_renamed-node");
 const ROWS: usize = 100;
 
-/// A node of two shards, with one tablet of flushed rows in `k.t`, which is large enough to move as files.
 async fn start(more: &[&str]) -> Node {
-    let options = [&["--backend", "renamed"], more].concat();
+    start_on("renamed", more).await
+}
+
+/// A node of two shards, with one tablet of flushed rows in `k.t`, which is large enough to move as files.
+async fn start_on(engine: &str, more: &[&str]) -> Node {
+    let options = [&["--backend", engine], more].concat();
     let node = Node::start_cluster(PROGRAM, &[2], &options).await.remove(0);
     let mut client = node.connect().await;
     for statement in [
@@ -53,10 +59,38 @@ async fn until(mut is_so: impl AsyncFnMut() -> bool) {
     timeout(HANG_TIMEOUT, waiting).await.unwrap();
 }
 
+fn key_file() -> NamedTempFile {
+    let mut keys = NamedTempFile::new().unwrap();
+    writeln!(keys, "{}", "0123456789abcdef".repeat(4)).unwrap();
+    keys
+}
+
+/// Takes a snapshot, and restores it as the table of that name.
+async fn snapshot_and_restore(node: &Node, tag: &str) {
+    run(node, &format!("nodetool snapshot -t {tag} k")).await;
+    run(
+        node,
+        &format!("restore --snapshot {tag} --only k.t --as k.{tag}"),
+    )
+    .await;
+    assert_eq!(rows(node, &format!("k.{tag}")).await, ROWS);
+}
+
+/// Takes a backup into a folder, and restores it as `k.restored`.
+async fn back_up_and_restore(node: &Node, root: &str) {
+    run(node, &format!("backup schedule set {root}/backups")).await;
+    run(node, "backup schedule run").await;
+    run(
+        node,
+        &format!("restore {root}/backups --only k.t --as k.restored"),
+    )
+    .await;
+    assert_eq!(rows(node, "k.restored").await, ROWS);
+}
+
 #[tokio::test]
 async fn it_lacks_nothing_and_encrypts() {
-    let mut keys = tempfile::NamedTempFile::new().unwrap();
-    writeln!(keys, "{}", "0123456789abcdef".repeat(4)).unwrap();
+    let keys = key_file();
     let node = start(&["--encryption-key-file", keys.path().to_str().unwrap()]).await;
     let log = node.log();
     assert!(
@@ -71,9 +105,7 @@ async fn it_lacks_nothing_and_encrypts() {
 #[tokio::test]
 async fn its_snapshots_are_checkpoints() {
     let node = start(&[]).await;
-    run(&node, "nodetool snapshot -t monday k").await;
-    run(&node, "restore --snapshot monday --only k.t --as k.monday").await;
-    assert_eq!(rows(&node, "k.monday").await, ROWS);
+    snapshot_and_restore(&node, "monday").await;
     let log = node.log();
     assert!(log.contains("renamed opens monday.data"), "{log}");
 }
@@ -83,17 +115,70 @@ async fn its_backups_are_pieces() {
     let folder = tempfile::tempdir().unwrap();
     let root = folder.path().to_str().unwrap();
     let node = start(&["--backup-allowed-locations", root]).await;
-    run(&node, &format!("backup schedule set {root}/backups")).await;
-    run(&node, "backup schedule run").await;
-    run(
-        &node,
-        &format!("restore {root}/backups --only k.t --as k.restored"),
-    )
-    .await;
-    assert_eq!(rows(&node, "k.restored").await, ROWS);
+    back_up_and_restore(&node, root).await;
     // Only pieces are read through a scratch database.
     let log = node.log();
     assert!(log.contains("renamed opens .scratch-"), "{log}");
+}
+
+#[tokio::test]
+async fn its_checkpoints_and_pieces_wait_until_the_upgrade_is_finalized() {
+    const INJECTIONS: &str = "--error-injections-at-startup";
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path().to_str().unwrap();
+    let previous = "[{name: suppress_features, value: data_format_6}]";
+    let mut node = start(&["--backup-allowed-locations", root, INJECTIONS, previous]).await;
+    assert!(node.terminate().await.success());
+    node.forget_option(INJECTIONS);
+    node.set_variable("MESSINA_HOLD_UPGRADE", "true");
+    node.start_again(2).await;
+    snapshot_and_restore(&node, "held").await;
+    back_up_and_restore(&node, root).await;
+    let log = node.log();
+    assert!(!log.contains(" opens held.data"), "{log}");
+    assert!(!log.contains(" opens .scratch-"), "{log}");
+
+    run(&node, "nodetool upgrade finalize").await;
+    snapshot_and_restore(&node, "finalized").await;
+    let log = node.log();
+    assert!(log.contains("renamed opens finalized.data"), "{log}");
+}
+
+#[tokio::test]
+async fn a_program_without_sstable_restores_its_pieces() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path().to_str().unwrap();
+    let allowed = ["--backup-allowed-locations", root];
+    let mut source = start_on("sstable", &allowed).await;
+    back_up_and_restore(&source, root).await;
+    let log = source.log();
+    assert!(log.contains("renamed opens .scratch-"), "{log}");
+    assert!(source.terminate().await.success());
+
+    let options = [["--backend", "overstated"], allowed].concat();
+    let target = Node::start(PROGRAM, 1, &options).await;
+    run(&target, &format!("restore {root}/backups --only k.t")).await;
+    assert_eq!(rows(&target, "k.t").await, ROWS);
+}
+
+#[tokio::test]
+async fn an_encrypted_node_restores_past_a_wrapper_that_takes_no_keyring() {
+    let (folder, keys) = (tempfile::tempdir().unwrap(), key_file());
+    let root = folder.path().to_str().unwrap();
+    let options = [
+        ["--backup-allowed-locations", root],
+        ["--encryption-key-file", keys.path().to_str().unwrap()],
+    ];
+    let node = start_on("sstable", &options.concat()).await;
+    back_up_and_restore(&node, root).await;
+    let log = node.log();
+    assert!(!log.contains("renamed opens"), "{log}");
+}
+
+#[tokio::test]
+async fn an_engine_that_only_declares_checkpoints_takes_snapshots() {
+    let node = start_on("overstated", &[]).await;
+    snapshot_and_restore(&node, "monday").await;
 }
 
 #[tokio::test]

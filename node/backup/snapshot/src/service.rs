@@ -579,7 +579,7 @@ impl BackupService {
             return Ok(manifest);
         }
         let (snapshots, states) = (Arc::clone(&self.snapshots), Arc::clone(&self.states));
-        let content = if snapshots.takes_checkpoints() {
+        let content = if snapshots.takes_checkpoints(&states.load()) {
             Content::Checkpoint
         } else {
             Content::Export

@@ -12,7 +12,7 @@ use backend::{Engine, Factory, Feature, OpenOptions};
 use cql_schema::StandbyState;
 use cql_types::{Space, TableId};
 use futures_util::future::LocalBoxFuture;
-use node_cluster::{ClusterState, ReplicationChange};
+use node_cluster::{ClusterFeature, ClusterState, ReplicationChange};
 use node_env::files::{Access, read_all, remove_optional, replace_file};
 use node_env::{
     ColdSort as _, Env, FileError, FileErrorKind, Published, Stopwatch, SyncPoint, injected_bug,
@@ -51,6 +51,9 @@ const VERIFY_INTERVAL: Duration = Duration::from_secs(600);
 /// An open checkpoint holds memory and file descriptors.
 const CHECKPOINT_IDLE: Duration = Duration::from_secs(60);
 
+/// The only engines whose checkpoints release 0.5 opens, whichever program runs it.
+const CHECKPOINT_ENGINES_OF_0_5: [&str; 3] = ["sstable", "lsm", "fjall"];
+
 struct OpenCheckpoint {
     engine: Arc<dyn Engine>,
     used_at: Duration,
@@ -62,7 +65,7 @@ pub struct Snapshots {
     pub(crate) storage: Storage,
     /// The name of the node's engine.
     engine: &'static str,
-    /// The engines of the program. They open checkpoints, also those from before a conversion, and read the pieces of backups.
+    /// The program's engines, then the built-in ones. They open checkpoints, also those from before a conversion, and read the pieces of backups.
     factories: Arc<[Box<dyn Factory>]>,
     /// It is set by [`Self::run_expiry`], because the snapshots are opened before the cluster state is loaded.
     states: OnceLock<Arc<Published<ClusterState>>>,
@@ -400,7 +403,13 @@ impl Snapshots {
     }
 
     pub(crate) fn factory_for_pieces(&self, format: &str) -> Option<&dyn Factory> {
-        self.find_factory(|factory| piece_format(factory).as_deref() == Some(format))
+        let reads = |factory: &dyn Factory| piece_format(factory).as_deref() == Some(format);
+        // A wrapper may share the format of an engine, and yet refuse the keyring of a scratch database.
+        let takes_keyring = |factory: &dyn Factory| {
+            self.env.keyring.is_none() || Feature::Encryption.is_supported_by(factory)
+        };
+        self.find_factory(|factory| reads(factory) && takes_keyring(factory))
+            .or_else(|| self.find_factory(reads))
     }
 
     /// The engine that has written a checkpoint. Blocks.
@@ -427,9 +436,11 @@ impl Snapshots {
         self.has(Feature::RangeOptions)
     }
 
-    /// Whether new snapshots are checkpoints.
-    pub(crate) fn takes_checkpoints(&self) -> bool {
-        self.has(Feature::Checkpoints) && self.has(Feature::Persistent)
+    /// Whether new snapshots are checkpoints. Only those are backed up as pieces, so both wait for the upgrade.
+    pub(crate) fn takes_checkpoints(&self, state: &ClusterState) -> bool {
+        let is_allowed = state.feature_enabled(ClusterFeature::FINALIZED)
+            || CHECKPOINT_ENGINES_OF_0_5.contains(&self.engine);
+        is_allowed && self.has(Feature::Checkpoints) && self.has(Feature::Persistent)
     }
 
     /// The engine of a checkpoint. Blocks.
@@ -454,7 +465,7 @@ impl Snapshots {
             }
             (None, _) => {
                 return Err(StepError::Permanent(format!(
-                    "{} is no checkpoint of this engine",
+                    "{} is empty, or is the checkpoint of an engine that this program lacks; run a program with that engine, or clear the snapshot",
                     directory.display()
                 )));
             }

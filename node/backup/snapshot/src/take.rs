@@ -59,8 +59,15 @@ fn write_data(
     manifest.is_encrypted = snapshots.env.keyring.is_some();
     if manifest.content == Content::Checkpoint {
         // This comes first, because a compaction may replace the last plain file while the checkpoint keeps it.
-        manifest.is_encrypted &= storage.engine().unencrypted().files == 0;
-        storage.engine().checkpoint(&directory)?;
+        let has_plain_files = storage.engine().unencrypted().files > 0;
+        match storage.engine().checkpoint(&directory) {
+            Ok(()) => manifest.is_encrypted &= !has_plain_files,
+            // A wrapper may forward the declaration without the method, which release 0.5 never called.
+            Err(backend::Error::Unsupported { .. }) => manifest.content = Content::Export,
+            Err(error) => return Err(error.into()),
+        }
+    }
+    if manifest.content == Content::Checkpoint {
         on_fixed(&manifest.catalog);
         for table in &mut manifest.catalog.tables {
             table.disk_bytes = table
