@@ -1,5 +1,7 @@
 //! The command line, as a function from arguments to text and an exit status.
 
+mod generate;
+
 use std::ffi::{OsStr, OsString};
 use std::io::{self, Write};
 use std::path::PathBuf;
@@ -80,6 +82,7 @@ pub fn command() -> Command {
                     .value_parser(["scylla"])
                     .help("Generate code for an application that uses this driver, not for a node"),
             ),
+            generate::with_options(with_paths("generate", "Write typed code for an application")),
             import_command(),
             with_paths(
                 "plan",
@@ -256,6 +259,7 @@ fn dispatch(
             (cql::statements(model), Vec::new())
         }),
         "graph" => print_model(arguments, console, |model| (graph::dot(model), Vec::new())),
+        "generate" => generate::run(&paths(arguments, "PATH"), arguments, console),
         "rust" if arguments.contains_id("driver") => {
             print_model(arguments, console, codegen::scylla::generate)
         }

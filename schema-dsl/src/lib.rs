@@ -33,6 +33,9 @@ pub mod cql;
 
 pub mod doc;
 
+#[cfg(feature = "generate")]
+pub mod generate;
+
 pub mod graph;
 
 pub mod import;

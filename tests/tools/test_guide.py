@@ -42,6 +42,8 @@ def paste(binary, schema_dsl, tmp_path):
         "PATH": f"{programs}:{home}/.local/bin:{os.environ['PATH']}",
         "LC_ALL": "C.UTF-8",
         "TMPDIR": str(tmp_path),
+        # For the setup of a page that tells the reader to install the driver.
+        "PYTHON_WITH_DRIVER": sys.executable,
         **{f"MESSINA_{name.upper()}": str(value) for name, value in OPTIONS.items()},
     }
 

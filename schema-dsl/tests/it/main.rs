@@ -6,6 +6,8 @@ mod cluster;
 mod command_line;
 mod driver;
 #[cfg(feature = "cli")]
+mod generate;
+#[cfg(feature = "cli")]
 mod git;
 mod golden;
 mod import;
