@@ -119,6 +119,7 @@ slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' "${fuzzed[@]}" 'cql/*/src/*
   node/rest/api-types/src/{credentials,reports}.rs node/metadata/cluster/src/restore_marker.rs 'node/*/src/'{engine/compression,format,fuzz,message}'*'
 slow_check console tests/console node/rest node/server/packaging/{monitoring,python} \
   node/services/{maintenance,monitor} 'node/*/src/admin*' node/server/src/boot/admin.rs docs/reference/metrics.md
+slow_check clients tests/clients schema-dsl/{templates,src,compiler/src} node/server/packaging/python
 slow_check s3 tests/{s3,run_nodes.py} node/server/packaging/python Cargo.lock node/tools/backup node/backup node/metadata/cluster/src/{hex_id,restore_marker}.rs \
   tests/cluster/{backup/random_times,timed_journal}.rs node/tools/nodetool/src/{client,http_client,remote}.rs
 if [[ -v due[s3] ]] && ! has micromamba && ! has weed; then
@@ -171,6 +172,7 @@ if in_time shipping-program; then
   step shipping-program shipping_program
 fi
 if [[ -n $release ]] && in_time rolling-upgrade; then step rolling-upgrade rolling_upgrade; fi
+if is_next clients; then step clients with_pytest_skips tests/clients/run --binary "$program"; fi
 if is_next s3; then step s3 tests/s3/run "$program"; fi
 if is_next packages; then step packages packages; fi
 # The Rust driver runs through cargo with a timeout, and rustdoc would hold the lock of the target directory.

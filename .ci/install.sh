@@ -46,6 +46,7 @@ install_all_tools() {
   install_basic_tools
   needs GCC 16 gcc -dumpfullversion
   needs Node.js 26 node --version
+  needs Go 1.27 go version
   needs JDK 25 javac --version
   needs Maven 3.10 mvn --version
   has c++ || system_packages g++

@@ -7,7 +7,16 @@ import sys
 from pathlib import Path
 
 import pytest
-from projects import cargo, mypy, python_project, rust_project
+from projects import (
+    SCHEMAS,
+    cargo,
+    go_project,
+    java_classpath,
+    mypy,
+    python_project,
+    rust_project,
+    typescript_project,
+)
 
 
 @pytest.fixture(scope="module")
@@ -39,3 +48,16 @@ def test_python(schemas, tmp_path, generate, run, cache):
 
 def test_rust(schemas, tmp_path, generate, run, cache):
     cargo(run, cache, rust_project(tmp_path, generate, schemas), "build", "--lib")
+
+
+def test_typescript(schemas, tmp_path, generate, install, run):
+    project = typescript_project(tmp_path, generate, install, SCHEMAS | schemas)
+    run(project / "node_modules/.bin/tsc", cwd=project)
+
+
+def test_go(schemas, tmp_path, generate, run):
+    run("go", "vet", "./...", cwd=go_project(tmp_path, generate, SCHEMAS | schemas))
+
+
+def test_java(schemas, tmp_path, generate, install, run):
+    java_classpath(tmp_path, generate, install, run, SCHEMAS | schemas)
