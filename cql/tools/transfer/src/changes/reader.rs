@@ -192,7 +192,13 @@ impl<'a> Reader<'a> {
             doubts: Vec::new(),
         };
         let saved = match beginning {
-            Beginning::Saved(saved) => saved,
+            Beginning::Saved(saved) => {
+                // It was renamed between two runs.
+                if saved.table != table {
+                    context.warn_of_free_name(&saved.table);
+                }
+                saved
+            }
             Beginning::First => at(start::position(&feed, id, &settings.from).await?),
             Beginning::New => at(start::of_new_table(&feed, id).await?),
         };
