@@ -92,15 +92,15 @@ impl SerializeRow for Bound<'_> {
     }
 }
 
-pub(crate) async fn prepare(session: &Session, text: &str) -> Result<PreparedStatement, Error> {
+pub(crate) async fn prepare(session: &Session, text: &str) -> Result<PreparedStatement, ReadError> {
     let prepare = || async { Ok::<_, ExecutionError>(session.prepare(text).await?) };
     let prepared = Retry(3).run(prepare).await;
     prepared.map_err(|error| {
+        let mut failure = ReadError::of(&error);
         if has_unreadable_custom_type(&error) {
-            "a column has a custom type, which the driver cannot read".into()
-        } else {
-            describe_failure(&error).into()
+            failure.error = "a column has a custom type, which the driver cannot read".into();
         }
+        failure
     })
 }
 

@@ -55,9 +55,14 @@ impl Cluster {
     }
 
     pub(crate) async fn prepare(&self, text: &str) -> Result<PreparedStatement, Error> {
+        Ok(self.try_prepare(text).await?)
+    }
+
+    /// Like [`Self::prepare`], but tells a refusal from a failure that may pass.
+    pub(crate) async fn try_prepare(&self, text: &str) -> Result<PreparedStatement, ReadError> {
         let mut statement = prepare(&self.session, text)
             .await
-            .map_err(|e| self.blame(&e))?;
+            .map_err(|e| self.blame_read(e))?;
         statement.set_consistency(self.consistency);
         statement.set_page_size(self.page_rows);
         Ok(statement)

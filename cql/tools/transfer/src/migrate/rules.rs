@@ -23,13 +23,14 @@ pub(super) enum Kind {
 }
 
 /// Parts of the messages with which Messina and Cassandra refuse a write.
-const REFUSALS: [(&str, Kind); 10] = [
+const REFUSALS: [(&str, Kind); 11] = [
     ("Cannot index this vector", Kind::VectorIndex),
     ("vectors cannot be indexed", Kind::VectorIndex),
     ("value at vector[", Kind::VectorIndex),
     ("by the guardrail", Kind::Guardrail),
     ("constraint", Kind::Constraint),
     ("has to be specified", Kind::Constraint),
+    ("can not be set to null", Kind::Constraint),
     (" CDC ", Kind::Cdc),
     // Its log rows count toward size limits whose messages do not name it.
     ("too large for the commit log", Kind::Cdc),
@@ -233,6 +234,7 @@ mod tests {
     #[rstest]
     #[case("Zero vectors cannot be indexed or queried", Some(Kind::VectorIndex))]
     #[case("non-finite value at vector[0]=NaN", Some(Kind::VectorIndex))]
+    #[case("Column 'v' can not be set to null.", Some(Kind::Constraint))]
     #[case("the years 1582 to 5236, which a CDC log can hold", Some(Kind::Cdc))]
     #[case("a batch of 9 bytes is too large for the commit log", Some(Kind::Cdc))]
     #[case("a transaction is limited to 1048576 bytes", Some(Kind::Cdc))]

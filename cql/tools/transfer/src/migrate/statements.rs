@@ -8,7 +8,7 @@ use scylla::statement::prepared::PreparedStatement;
 use tokio::sync::Mutex;
 
 use crate::fault::Fault;
-use crate::request::{Bound, Retry, push_value, write};
+use crate::request::{Bound, ReadError, Retry, push_value, write};
 use crate::source::Cluster;
 
 /// The requests of one table that are in flight.
@@ -42,11 +42,16 @@ impl<'a> Statements<'a> {
     }
 
     pub(super) async fn get(&self, text: &str) -> Result<Rc<PreparedStatement>, Fault> {
+        let statement = self.prepare(text).await;
+        statement.map_err(|failure| Fault::Transient(failure.error))
+    }
+
+    async fn prepare(&self, text: &str) -> Result<Rc<PreparedStatement>, ReadError> {
         let mut prepared = self.prepared.lock().await;
         if let Some(statement) = prepared.get(text) {
             return Ok(Rc::clone(statement));
         }
-        let statement = Rc::new(Box::pin(self.cluster.prepare(text)).await?);
+        let statement = Rc::new(Box::pin(self.cluster.try_prepare(text)).await?);
         prepared.insert(text.to_owned(), Rc::clone(&statement));
         Ok(statement)
     }
@@ -55,11 +60,11 @@ impl<'a> Statements<'a> {
         self.prepared.lock().await.clear();
     }
 
-    /// Sends one request.
+    /// Sends one request. A constraint can refuse it as early as at its preparation.
     pub(super) async fn send(&self, writes: &[Write<'_>], retry: Retry) -> Result<(), Fault> {
         let mut statements = Vec::with_capacity(writes.len());
         for (text, _) in writes {
-            statements.push(self.get(text).await?);
+            statements.push(self.prepare(text).await?);
         }
         let bound = statements.iter().zip(writes);
         let bound = Vec::from_iter(
