@@ -24,9 +24,10 @@ def wait(condition):
         time.sleep(0.05)
 
 
-def as_release(body):
-    """As the `error` of `faulty`, it makes a node look like one of release 0.5, so that the follower uses its state file."""
-    return INVALID if b"system\0\x0fmessina_cluster" in body else None
+def as_release(bodies):
+    """As the `error` of `faulty`, it makes a node look like one of release 0.5, which can neither be a standby nor rename."""
+    probes = b"system\0\x0fmessina_cluster", b"EXPLAIN BEGIN SCHEMA BATCH"
+    return INVALID if any(probe in bodies for probe in probes) else None
 
 
 class Side:
@@ -37,9 +38,9 @@ class Side:
         self.address = f"{node.address}:{node.port}"
         self.rest = "--host", node.address, "--port", str(node.api_port)
 
-    def create_keyspace(self):
+    def create_keyspace(self, options=""):
         replication = "{'class': 'NetworkTopologyStrategy', 'replication_factor': 1}"
-        self.cql(f"CREATE KEYSPACE {self.keyspace} WITH replication = {replication}")
+        self.cql(f"CREATE KEYSPACE {self.keyspace} WITH replication = {replication} {options}")
 
     def cql(self, *statements):
         """The rows of the last statement."""
@@ -84,6 +85,10 @@ class Pair:
 
     def reversed(self):
         return Pair(self.spawn, self.standby, self.source, self._followers)
+
+    def onward(self, third):
+        """The standby as the source of a third cluster."""
+        return Pair(self.spawn, self.standby, third, self._followers)
 
     def follow(self, *flags, to=None, state=None):
         """Starts a follower. It knows no earlier state file, as on another machine."""

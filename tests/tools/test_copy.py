@@ -71,21 +71,25 @@ def cql(messina, address, keyspace):
 def faulty(address, fault, error=lambda _: None):
     """A proxy for a node. `fault(n)` is called when the node has applied the nth write; if true, the client sees a timeout.
 
-    If `error(body)` returns a code for a result, the client sees that error.
+    A schema batch is no write. If `error(bodies)` returns a code for a request and its result, the client sees that error.
     """
     host, port = address.rsplit(":", 1)
     timeout = struct.pack(">iH7sHiiH6s", 0x1100, 7, b"timeout", 1, 0, 1, 6, b"SIMPLE")
     writes = iter(range(1, sys.maxsize))
 
-    def pump(source, sink):
+    def pump(source, sink, requests):
         with suppress(OSError), source.makefile("rb") as frames:
             while len(header := frames.read(9)) == 9:
                 body = frames.read(int.from_bytes(header[5:]))
+                if not header[0] & 0x80:
+                    requests[header[2:4]] = body
+                is_result = header[0] & 0x80 and header[4] == 8
+                request = requests.pop(header[2:4]) if is_result else b""
                 # Warnings and routing information come before the result.
-                is_void = header[0] & 0x80 and header[4] == 8 and body[-4 if header[1] else 0 :] == b"\0\0\0\1"
-                if is_void and fault(next(writes)):
+                is_void = is_result and body[-4 if header[1] else 0 :] == b"\0\0\0\1"
+                if is_void and b"BEGIN SCHEMA BATCH" not in request and fault(next(writes)):
                     header, body = struct.pack(">BB2sBi", header[0], 0, header[2:4], 0, len(timeout)), timeout
-                elif header[0] & 0x80 and header[4] == 8 and (code := error(body)):
+                elif is_result and (code := error(request + body)):
                     header, body = struct.pack(">BB2sBi", header[0], 0, header[2:4], 0, 8), struct.pack(">iH2s", code, 2, b"no")
                 sink.sendall(header + body)
         with suppress(OSError):
@@ -95,9 +99,9 @@ def faulty(address, fault, error=lambda _: None):
     def serve():
         with suppress(OSError):
             while True:
-                ends = listener.accept()[0], socket.create_connection((host, int(port)))
+                ends, requests = (listener.accept()[0], socket.create_connection((host, int(port)))), {}
                 for source, sink in (ends, ends[::-1]):
-                    threading.Thread(target=pump, args=(source, sink), daemon=True).start()
+                    threading.Thread(target=pump, args=(source, sink, requests), daemon=True).start()
 
     with socket.create_server((host, 0)) as listener:
         threading.Thread(target=serve, daemon=True).start()
@@ -275,11 +279,15 @@ def test_a_copy_survives_timeouts_and_kills(binary, messina, address, session, t
         session.execute(f"INSERT INTO {keyspace}.a (k, l) VALUES ({k}, [1, 2])")
         session.execute(f"UPDATE {keyspace}.b SET n = n + 3 WHERE k = {k}")
     copy = "copy", "--from", address, "--jobs", "1", keyspace
+    counted = []
 
     def fault(write):
-        if write == 20:
+        """The first write to each table times out, and the kill comes amid the counters."""
+        if count := len(rows(target[1], f"{keyspace}.b")):
+            counted.append(count)
+        if count > 10:
             process.kill()
-        return write in (1, 8)
+        return write == 1 or len(counted) == 1
 
     with faulty(target[0], fault) as proxy:
         process = subprocess.Popen([binary, *copy, "--to", proxy], cwd=tmp_path, stdout=subprocess.DEVNULL)

@@ -108,7 +108,9 @@ class Clusters:
             with intercepted(self.addresses[1], hook) as proxy:
                 return self.copy(*arguments, status=status, to=proxy)
         ends = "--from", self.addresses[0], "--to", to or self.addresses[1]
-        return self.spawn("copy", *ends, self.keyspace, "--jobs", "1", "--max-write-delay", "1", *arguments).end(status).text()
+        compares = "--only" not in arguments or "compare" in arguments[arguments.index("--only") + 1]
+        delay = ("--max-write-delay", "1") if compares else ()
+        return self.spawn("copy", *ends, self.keyspace, "--jobs", "1", *delay, *arguments).end(status).text()
 
 
 @pytest.fixture

@@ -19,6 +19,7 @@ clusters = test_copy_dual_writes.clusters
 CONSENT = "--suspend-constraints"
 CDC = "cdc = {'enabled': true, 'preimage': 'full', 'postimage': true, 'ttl': 600}"
 STRONG = "WITH transactional_mode = 'full' AND tablets = {'min_tablet_count': 1}"
+VIEW = "CREATE MATERIALIZED VIEW v AS SELECT %s FROM t WHERE name IS NOT NULL AND k IS NOT NULL PRIMARY KEY (name, k)"
 
 
 def store(clusters, statement, *values):
@@ -127,7 +128,7 @@ def test_the_feed_of_a_table_in_use_is_not_interrupted(clusters, mode):
     assert target.execute(f"SELECT * FROM CHANGES(t) WHERE position > 0x{position.hex()}").one()
     off, on = re.findall("ALTER TABLE [^;]*", output)[:2]
     clusters.target(off)
-    clusters.copy(*mode)
+    assert "error: 1 difference in the schema" in clusters.copy(*mode, status=1)
     clusters.target(on)
     assert len(clusters.equal_rows()) == 3
     assert_same_table(clusters)
@@ -151,28 +152,41 @@ def test_a_rule_that_is_newer_than_a_row_is_suspended(clusters, start, connect, 
         assert "1 row equal" in clusters.copy(to=to)
         new.set_keyspace(clusters.keyspace)
         new.execute("TRUNCATE t")
+        if value is None:
+            # The constraint tests no unset value, so it takes the missing row. It refuses the deletion of a value.
+            assert "reconciled 1 row" in clusters.copy(*RECONCILE, to=to)
+            new.execute("UPDATE t USING TIMESTAMP 1700000000000000 SET v = 1 WHERE k = 1")
         assert f"pass {CONSENT} to suspend the {name}" in clusters.copy(*RECONCILE, to=to, status=1)
         assert "reconciled 1 row" in clusters.copy(*RECONCILE, CONSENT, to=to)
         ours, theirs = ([row.create_statement for row in one.execute("DESCRIBE TABLE t")] for one in (clusters.sessions[0], new))
         assert theirs == ours
 
 
-@pytest.mark.parametrize(
-    "derived",
-    [
-        "CREATE UNIQUE INDEX ON t (name)",
-        "CREATE MATERIALIZED VIEW v AS SELECT * FROM t WHERE name IS NOT NULL AND k IS NOT NULL PRIMARY KEY (name, k)",
-    ],
-    ids=["unique", "view"],
-)
-def test_a_row_above_the_limits_of_a_transaction_is_copied(clusters, derived):
-    clusters.source(f"CREATE TABLE t (k int PRIMARY KEY, a blob, b blob, c blob, e set<int>, name text) {STRONG}; {derived}")
+def store_large_row(clusters, *derived):
+    clusters.source(";".join([f"CREATE TABLE t (k int PRIMARY KEY, a blob, b blob, c blob, e set<int>, name text) {STRONG}", *derived]))
     clusters.source("INSERT INTO t (k, name) VALUES (1, 'x')")
     for column in "abc":
         store(clusters, f"UPDATE t SET {column} = ? WHERE k = 1", bytes(400_000))
     for first in range(0, 70_000, 10_000):
         store(clusters, "UPDATE t SET e = e + ? WHERE k = 1", set(range(first, first + 10_000)))
+
+
+@pytest.mark.parametrize(("derived", "read"), [("CREATE UNIQUE INDEX ON t (name)", "t"), (VIEW % "k, name, a", "v")], ids=["unique", "view"])
+def test_a_row_above_the_limits_of_a_transaction_is_copied(clusters, derived, read):
+    store_large_row(clusters, derived)
     assert "1 row equal" in clusters.copy()
+    assert list(clusters.sessions[1].execute(f"SELECT k FROM {read} WHERE name = 'x'")) == [(1,)]
+
+
+def test_a_row_that_is_too_large_with_its_view_is_reported_and_copied_without_it(clusters):
+    store_large_row(clusters)
+    # Its row fits a transaction alone, but not with a value of the table.
+    clusters.source(VIEW % "k, name, a, b")
+    assert "REFUSED the row k = 1: a write and the updates of its views" in clusters.copy(status=1)
+    clusters.target("DROP MATERIALIZED VIEW v")
+    clusters.copy("--only", "rows")
+    assert "1 row equal" in clusters.copy("--only", "schema,compare")
+    assert list(clusters.sessions[1].execute("SELECT k, a, b FROM v")) == [(1, bytes(400_000), bytes(400_000))]
 
 
 @pytest.mark.parametrize(("mode", "options"), [((), ""), ((), STRONG), (RECONCILE, "")], ids=["copy", "strong", "reconcile"])

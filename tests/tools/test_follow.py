@@ -157,12 +157,12 @@ def test_a_slow_copy_takes_turns_with_the_feed(follow, cql, standby):
 
 
 def test_a_filled_table_is_followed_while_it_waits_for_its_copy(follow, spawn, cql, address, kind, standby, keyspace, tmp_path):
-    to, new, _ = standby
+    to, new, is_messina = standby
     plain = "copy", "--from", address, "--to", to, "--jobs", "1", keyspace
     spawn(*plain).end()
     for name in "ab":
         cql(f"CREATE TABLE ${name} (k int PRIMARY KEY) WITH {CDC} AND {STRONG}", f"INSERT INTO ${name} (k) VALUES (1)")
-        cql(f"CREATE TABLE ${name} (k int PRIMARY KEY)", on=new)
+        cql(f"CREATE TABLE ${name} (k int PRIMARY KEY)" + f" WITH {CDC}" * is_messina, on=new)
     spawn(*plain, "--only", "rows").end()
 
     def begun():

@@ -213,13 +213,15 @@ def test_a_follower_with_a_state_file_stops_at_a_swap_of_columns(cql, follow):
     assert "drop it on the target" in run.end(1).text()
 
 
-def test_a_follower_with_a_state_file_reports_the_indexes_that_a_renamed_table_lacks(cql, follow):
+def test_a_follower_with_a_state_file_moves_a_unique_index_to_the_new_copy_of_a_renamed_table(cql, follow, target, keyspace):
     cql(f"CREATE TABLE $t (p int PRIMARY KEY, v int) WITH {OPTIONS}", "CREATE UNIQUE INDEX one ON $t (v)")
     run = follow()
-    cql("ALTER TABLE $t RENAME TO u")
-    run.expect("REFUSED index one")
+    cql("INSERT INTO $t (p, v) VALUES (1, 7)", "ALTER TABLE $t RENAME TO u")
+    run.expect(".u: copied 1 row")
     run.process.send_signal(signal.SIGUSR1)
-    run.end(3)
+    assert "with no difference" in run.end().text()
+    with pytest.raises(InvalidRequest, match="Duplicate value"):
+        target[1].execute(f"INSERT INTO {keyspace}.u (p, v) VALUES (2, 7)")
 
 
 def test_a_rename_warns_when_it_ends_the_audit_of_a_table(start, connect):

@@ -4,6 +4,7 @@ import random
 
 import pytest
 from pairs import BOTH_KINDS, EVENTUAL, STRONG
+from workload import repeating
 
 USERS = f"CREATE TABLE $users (id int PRIMARY KEY, email text, photos map<int, blob>) WITH {STRONG}"
 UNIQUE = "CREATE UNIQUE INDEX ON $users (email)"
@@ -200,3 +201,63 @@ def test_a_mistake_that_is_undone_on_the_source_is_undone_on_the_standby(pair, s
     assert sorted(standby.rows("coupons")) == [(1,), (2,)]
     assert run.text().count(".orders: copied") == 1
     run.until(lambda: "not consistent" not in standby.node.nodetool("health"))
+
+
+def test_a_keyspace_with_global_consistency_keeps_whole_transactions_across_restarts(pair):
+    source, standby = pair.source, pair.standby
+    source.cql(f"DROP KEYSPACE {source.keyspace}")
+    source.create_keyspace("AND consistency = 'global'")
+    for name in "ab":
+        # A table with a list is copied again if the follower takes it for a converted one.
+        source.cql(f"CREATE TABLE ${name} (k int PRIMARY KEY, v int, l list<int>) WITH {EVENTUAL}")
+        source.cql(f"INSERT INTO ${name} (k, v, l) VALUES (1, 0, [0])")
+    steps, shown, outputs = [0], [0], []
+
+    def transfer(_, step):
+        updates = (f"UPDATE ${name} SET v {sign}= 1, l = [{step}] WHERE k = 1;" for name, sign in ("a-", "b+"))
+        source.cql(f"BEGIN TRANSACTION {' '.join(updates)} COMMIT TRANSACTION")
+        steps.append(step)
+
+    def audit():
+        lets = (f"LET {name} = (SELECT * FROM ${name} WHERE k = 1);" for name in "ab")
+        ((paid, received, *lists),) = standby.cql(f"BEGIN TRANSACTION {' '.join(lets)} SELECT a.v, b.v, a.l, b.l; COMMIT TRANSACTION")
+        assert -paid == received >= shown[-1] and lists[0] == lists[1]
+        shown.append(received)
+        return received
+
+    with repeating(transfer, 1):
+        for _ in range(4):
+            run, goal = pair.following("--standby"), len(steps) + 20
+            run.until(lambda goal=goal: audit() > goal)
+            run.kill()
+            outputs.append(run.text())
+            audit()
+            assert standby.standby_tables() == {"a": "following", "b": "following"}
+    outputs.append(pair.catch_up())
+    assert [output.count(": copied") for output in outputs] == [2, 0, 0, 0, 0]
+    assert not any(COPIED_AGAIN in output or "parts of transactions" in output for output in outputs)
+    assert audit() == len(steps) - 1 and "Done: 2 tables, with no difference." in outputs[-1]
+
+
+def test_a_truncation_reaches_the_standby_of_a_standby(pair, own_side):
+    source, onward = pair.source, pair.onward(own_side(pair.source.keyspace))
+    tables = {"strong": STRONG, "eventual": EVENTUAL, "kept": STRONG}
+    for name, options in tables.items():
+        source.cql(f"CREATE TABLE ${name} (k int PRIMARY KEY) WITH {options}", f"INSERT INTO ${name} (k) VALUES (1)")
+    first, second = pair.following("--standby"), onward.following("--standby")
+    last = onward.standby
+    assert all(last.rows(name) == [(1,)] for name in tables)
+
+    source.cql("TRUNCATE $strong", "TRUNCATE $eventual", *(f"INSERT INTO ${name} (k) VALUES (2)" for name in tables))
+    expected = {"strong": [(2,)], "eventual": [(2,)], "kept": [(1,), (2,)]}
+
+    def is_whole(side):
+        is_following = side.standby_tables() == dict.fromkeys(tables, "following")
+        return is_following and {name: sorted(side.rows(name)) for name in tables} == expected
+
+    first.until(lambda: is_whole(pair.standby))
+    second.until(lambda: is_whole(last))
+    assert [run.text().count(".kept: copied") for run in (first, second)] == [1, 1]
+    second.until(lambda: "not consistent" not in last.node.nodetool("health"))
+    second.kill()
+    assert "Promoted 3 tables." in onward.promote()
