@@ -149,3 +149,25 @@ async fn the_old_rows_return_after_a_promotion_during_a_copy(
         assert_eq!(count(&node, &from).await, rows, "{value}");
     }
 }
+
+#[tokio::test]
+async fn the_backup_of_a_standby_with_transactions_has_a_consistent_cut() {
+    let node = single(&[]).await;
+    // A write under a unique index is a transaction, without which no backup takes a cut.
+    let script = format!(
+        "{KEYSPACE}
+        CREATE TABLE k.t (p int PRIMARY KEY, v text) WITH transactional_mode = 'full'
+        CREATE UNIQUE INDEX one_v ON k.t (v)
+        INSERT INTO k.t (p, v) VALUES (0, 'ann')"
+    );
+    cql(&node, &script).await;
+    follow(&node, "following", "").await;
+    let location = location(&node);
+    // A warning about the cut would make the command exit with 2.
+    let line = format!("backup {location}");
+    let summary = messina(&node, &line).await.expect(&line);
+    assert!(!summary.contains("saved in part"), "{summary}");
+    let line = format!("restore {location} --only k.t --as k.u");
+    messina(&node, &line).await.expect(&line);
+    assert_eq!(count(&node, "k.u").await, 1);
+}

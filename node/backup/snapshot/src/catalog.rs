@@ -218,7 +218,7 @@ pub(crate) fn is_saved(table: &Table) -> bool {
 }
 
 /// A catalog has a staging table only if that is asked for by its own name.
-fn is_listed(table: &Table, names: &Names) -> bool {
+pub(crate) fn is_listed(table: &Table, names: &Names) -> bool {
     if is_staging_name(&table.name) {
         let name = format!("{}.{}", table.keyspace, table.name);
         return table.view.is_none() && names.0.contains(&name);

@@ -14,7 +14,7 @@ use futures_util::future::join_all;
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::{ColdCollect as _, Deadline, injected_bug};
 
-use crate::catalog::Names;
+use crate::catalog::{Names, is_listed};
 use crate::cut_step::{CutRound, CutScope, NodeCut, Round};
 use crate::format::Id;
 use crate::service::BackupService;
@@ -30,12 +30,13 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 
 type Responses = BTreeMap<Id, NodeCut>;
 
-/// The tables of the snapshots that take transactions. Views are built again from them.
+/// The tables of the snapshots that take transactions. Others, such as the positions of a standby, need no verdict: a saved
+/// tablet does not drain while it has a prepared record, whichever tablets the transaction spans.
 fn tables<'s>(state: &'s ClusterState, names: &'s Names) -> impl Iterator<Item = &'s Arc<Table>> {
     let is_on = state.feature_enabled(ClusterFeature::Transactions)
         && !injected_bug!(state.local.bugs, BackupWithoutDraining);
     let all = (state.tablets.strongly_consistent()).filter_map(|id| state.schema.table_by_id(id));
-    all.filter(move |one| is_on && one.view.is_none() && names.has(&one.keyspace, Some(&one.name)))
+    all.filter(move |one| is_on && is_listed(one, names))
 }
 
 fn has_all_tokens(mut ranges: Vec<(i64, i64)>) -> bool {
