@@ -1,8 +1,12 @@
 //! The views and unique indexes of restored tables.
 
 use messina_tests::node::Node;
+use rstest::rstest;
 
-use super::{assert_duplicate, count, cql, location, messina, refused, until_built, with_rows};
+use super::{
+    POINTS, assert_duplicate, count, cql, inject, location, messina, refused, until_built,
+    until_hit, with_rows,
+};
 
 async fn assert_refused(node: &Node, write: &str, why: &str) {
     let error = node.connect().await.query(write).await.expect_err(write);
@@ -62,4 +66,47 @@ async fn a_restore_ends_with_its_views_built() {
     for rows in ["k.by_v", "k.by_v WHERE v = 'old'", "k.t WHERE v = 'old'"] {
         assert_eq!(count(&node, rows).await, 40, "{rows}");
     }
+}
+
+#[rstest]
+#[case::undo("k.u", "k.u")]
+#[case::copy("k.u --as k.copy", "k.copy")]
+#[tokio::test]
+async fn no_write_passes_the_unique_index_of_a_table_that_a_restore_creates(
+    #[case] arguments: &str,
+    #[case] table: &str,
+) {
+    const POINT: &str = "restore_after_statement";
+    let node = with_rows(&[]).await;
+    let script = "
+        CREATE TABLE k.u (p int PRIMARY KEY, v text) WITH transactional_mode = 'full'
+        CREATE UNIQUE INDEX one_v ON k.u (v)
+        INSERT INTO k.u (p, v) VALUES (1, 'ann')
+        DROP TABLE k.u";
+    cql(&node, script).await;
+
+    // The first statement creates the table.
+    inject(
+        &node,
+        &format!("{POINT}?action=await_message&one_shot=true"),
+    )
+    .await;
+    let command = node.spawn_tool("restore", &Vec::from_iter(arguments.split(' ')));
+    until_hit(&node, POINT, 1).await;
+    let insert = |value: &str| format!("INSERT INTO {table} (p, v) VALUES (2, '{value}')");
+    assert_refused(
+        &node,
+        &insert("ann"),
+        "until a restore of its table has ended",
+    )
+    .await;
+    drop(command);
+    let path = format!("{POINTS}/{POINT}");
+    node.api("DELETE", &path).await.unwrap();
+
+    let line = format!("restore {arguments}");
+    messina(&node, &line).await.expect(&line);
+    assert_duplicate(&node, &insert("ann")).await;
+    cql(&node, &insert("bob")).await;
+    assert_eq!(count(&node, table).await, 2);
 }

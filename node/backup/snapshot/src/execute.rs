@@ -1,12 +1,14 @@
 //! Runs the statements by which a restore creates schema and roles.
 
 use cql_plan::{PreparedKind, UserCode, prepare};
-use cql_schema::{Change, Schema};
+use cql_schema::{Change, Schema, SchemaError};
 use cql_syntax::{Statement, parse_statement};
 use node_auth::{AccessStatement, CidrGroup, CidrGroupChange, operator_login};
 use node_cluster::{ClusterFeature, ClusterState};
 use node_env::ColdSort as _;
-use node_group0::{Author, Group0Error, Group0Handle, recovery};
+use node_group0::{
+    Author, BatchStatement, ChangeOutcome, Group0Error, Group0Handle, SchemaBatch, recovery,
+};
 use system_tables::types::UpgradeState;
 
 use crate::error::StepError;
@@ -20,6 +22,7 @@ pub(crate) async fn execute(
     author: Author,
     text: &str,
     column_order: &[String],
+    unique_indexes: &[String],
 ) -> Result<Vec<String>, StepError> {
     let statement = parse(text)?;
     let description = format!("restore: {}", statement.kind.verb());
@@ -49,9 +52,63 @@ pub(crate) async fn execute(
     } else {
         let is_finalized = state.feature_enabled(ClusterFeature::FINALIZED);
         let change = schema_change(&statement, &state.schema, column_order, is_finalized)?;
-        group0.change_schema(change, author, &description).await
+        let is_new = matches!(&change, Change::CreateTable(create) if state.schema.table(&create.keyspace, &create.name).is_none());
+        // Without records of restores, an index would count as built although the imports pass it by.
+        let takes_indexes = is_new
+            && state.feature_enabled(ClusterFeature::RestoreRecords)
+            && state.feature_enabled(ClusterFeature::SchemaBatches);
+        let indexes = if takes_indexes { unique_indexes } else { &[] };
+        change_with_indexes(group0, change, indexes, author, &description).await
     };
     outcome.map(|outcome| outcome.warnings).map_err(step_error)
+}
+
+/// A statement of the batch that creates a table.
+#[derive(Debug)]
+enum TablePart {
+    Table(Box<Change>),
+    Index(String),
+}
+
+impl BatchStatement for TablePart {
+    fn compile(&self, schema: &Schema) -> Result<Change, SchemaError> {
+        match self {
+            Self::Table(change) => Ok((**change).clone()),
+            Self::Index(text) => parse(text)
+                .and_then(|statement| schema_change(&statement, schema, &[], true))
+                .map_err(|error| SchemaError::invalid(error.to_string())),
+        }
+    }
+}
+
+/// Makes a change in one batch with those indexes that can be created. The command tries the others again, and reports them.
+async fn change_with_indexes(
+    group0: &Group0Handle,
+    change: Change,
+    indexes: &[String],
+    author: Author,
+    description: &str,
+) -> Result<ChangeOutcome, Group0Error> {
+    let mut indexes = indexes.to_vec();
+    while !indexes.is_empty() {
+        let parts = std::iter::once(TablePart::Table(Box::new(change.clone())))
+            .chain(indexes.iter().cloned().map(TablePart::Index));
+        let batch = SchemaBatch {
+            version: None,
+            statements: Vec::from_iter(
+                parts.map(|part| -> Box<dyn BatchStatement> { Box::new(part) }),
+            ),
+        };
+        match group0
+            .apply_schema_batch(batch, author.clone(), description)
+            .await
+        {
+            Err(Group0Error::InStatement(number @ 2.., _)) => drop(indexes.remove(number - 2)),
+            Err(Group0Error::InStatement(..) | Group0Error::TooLarge { .. }) => break,
+            outcome => return outcome,
+        }
+    }
+    group0.change_schema(change, author, description).await
 }
 
 fn step_error(error: Group0Error) -> StepError {

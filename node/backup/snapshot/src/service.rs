@@ -279,9 +279,10 @@ impl BackupService {
             Step::ImportLimit => respond(self.import_bytes),
             Step::Execute {
                 statement,
-                column_order,
+                column_order: order,
+                unique_indexes: indexes,
                 awaits_rebuilds: awaits,
-            } => respond(self.execute(&statement, &column_order, awaits).await?),
+            } => respond(self.execute(&statement, &order, &indexes, awaits).await?),
             Step::Import {
                 table,
                 truncation,
@@ -361,6 +362,7 @@ impl BackupService {
         &self,
         statement: &str,
         column_order: &[String],
+        unique_indexes: &[String],
         awaits_rebuilds: bool,
     ) -> Result<Vec<String>, StepError> {
         let author = node_group0::Author {
@@ -376,6 +378,7 @@ impl BackupService {
             author,
             statement,
             column_order,
+            unique_indexes,
         )
         .await?;
         self.snapshots.env.injections.pass(AFTER_STATEMENT).await?;

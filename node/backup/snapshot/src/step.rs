@@ -218,6 +218,10 @@ pub enum Step {
         statement: String,
         /// For CREATE TABLE: the order in which its columns are numbered.
         column_order: Vec<String>,
+        /// For CREATE TABLE: the statements for the unique indexes that a new table gets in the same schema batch. Those that
+        /// fail are left out without an error, as are all in a cluster that has no batches.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        unique_indexes: Vec<String>,
         /// Whether the command leaves views to a cluster that [rebuilds them](Description::rebuilds_views).
         #[serde(default)]
         awaits_rebuilds: bool,

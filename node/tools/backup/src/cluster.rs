@@ -467,6 +467,7 @@ impl<'c> Cluster<'c> {
         self.step(Step::Execute {
             statement,
             column_order: Vec::new(),
+            unique_indexes: Vec::new(),
             awaits_rebuilds: true,
         })
         .await

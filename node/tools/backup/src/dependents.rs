@@ -38,6 +38,56 @@ fn copies<'c>(
     both.filter(move |(table, target)| replaces || target.id != table.id)
 }
 
+/// Creates the chosen views and indexes of copies. Adds to `failures`, and tries none that is there already.
+async fn create(
+    cluster: &Cluster<'_>,
+    (saved, live): (&Catalog, &Catalog),
+    replaces: bool,
+    is_chosen: fn(&Dependent) -> bool,
+    failures: &mut Failures,
+) -> Result<(), String> {
+    for (table, target) in copies(saved, live, replaces) {
+        for (one, statement) in table.dependents.iter().zip(dependent_statements(table)) {
+            let exists = target.dependents.iter().any(|own| own.create == one.create);
+            if exists || !is_chosen(one) || failures.contains_key(&statement.subject) {
+                continue;
+            }
+            match statement.run(cluster).await {
+                Ok(()) => {}
+                Err(StepError::Permanent(why)) => drop(failures.insert(statement.subject, why)),
+                Err(StepError::Transient(why)) => return Err(statement.failure(&why)),
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Before the load, creates the unique indexes that have not come with their tables, so that they refuse writes during it.
+/// A cluster that does not rebuild views would take them for built, so it gets them after the load.
+pub(crate) async fn create_unique_indexes(
+    cluster: &Cluster<'_>,
+    saved: &Catalog,
+    replaces: bool,
+    failures: &mut Failures,
+) -> Result<(), String> {
+    let mut dependents = saved.tables.iter().flat_map(|table| &table.dependents);
+    if !dependents.any(is_unique_index) {
+        return Ok(());
+    }
+    let live = cluster.describe(&names(saved)).await?;
+    if !live.rebuilds_views {
+        return Ok(());
+    }
+    create(
+        cluster,
+        (saved, &live.catalog),
+        replaces,
+        is_unique_index,
+        failures,
+    )
+    .await
+}
+
 /// Adds to `failures`, and tries none that is there already. An error is worth another run.
 pub(crate) async fn restore(
     cluster: &Cluster<'_>,
@@ -49,18 +99,7 @@ pub(crate) async fn restore(
         return Ok(());
     }
     let loaded = cluster.describe(&names(saved)).await?.catalog;
-    for statement in
-        copies(saved, &loaded, replaces).flat_map(|(table, _)| dependent_statements(table))
-    {
-        if failures.contains_key(&statement.subject) {
-            continue;
-        }
-        match statement.run(cluster).await {
-            Ok(()) => {}
-            Err(StepError::Permanent(why)) => drop(failures.insert(statement.subject, why)),
-            Err(StepError::Transient(why)) => return Err(statement.failure(&why)),
-        }
-    }
+    create(cluster, (saved, &loaded), replaces, |_| true, failures).await?;
     let (live, stalled) = await_builds(cluster, &names(saved)).await?;
     if live.rebuilds_views {
         return Ok(());

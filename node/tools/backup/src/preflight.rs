@@ -179,8 +179,11 @@ impl Plan {
         if has_raft_groups(live.keyspaces.get(&saved.keyspace), target) {
             self.warnings.extend(absent_replicas(cluster, target)?);
             let rebuilds = self.live.rebuilds_views;
-            self.warnings
-                .extend(strong_views(cluster, target, rebuilds)?);
+            // An interrupted run has created the unique indexes of a copy, which needed no node that is down.
+            if !(rebuilds && target.id != saved.id && resumes(source, saved, target)) {
+                self.warnings
+                    .extend(strong_views(cluster, target, rebuilds)?);
+            }
         } else if self.live.rebuilds_views && target.dependents.iter().any(|one| one.view.is_some())
         {
             self.warnings.push(format!(

@@ -159,10 +159,8 @@ async fn restore(
         (source.is_automatic || options.undoes.is_some()) && names(&source) == saved_names;
     let undone = source.catalog.tables.iter().filter(|_| is_undo);
     let mut undone = Vec::from_iter(undone.map(|table| (table.id, table.truncation)));
-    let mut report = Report {
-        cluster,
-        lines: options.is_dry_run.then(Vec::new),
-    };
+    let lines = options.is_dry_run.then(Vec::new);
+    let mut report = Report { cluster, lines };
     report.introduce(&source, options, renames);
     if names(&source) != saved_names {
         let masks = masks::warnings(cluster, &saved_names, &source.catalog).await?;
@@ -208,11 +206,13 @@ async fn restore(
                 replace::empty_tables(cluster, &source, &plan).await?;
                 ways_back = replace::ways_back(cluster, &plan, &options.address_flags).await?;
             }
+            let saved = &source.catalog;
+            dependents::create_unique_indexes(cluster, saved, replaces, &mut failures).await?;
             load(cluster, &source, options.import_bytes).await?;
-            dependents::restore(cluster, &source.catalog, replaces, &mut failures).await?;
+            dependents::restore(cluster, saved, replaces, &mut failures).await?;
             if options.restores_roles || options.grants_on_created {
                 let except = (!options.restores_roles).then_some(&plan.live.catalog);
-                dependents::grant_on_views(cluster, &source.catalog, except).await?;
+                dependents::grant_on_views(cluster, saved, except).await?;
             }
         } else {
             dependents::resume(cluster, &source.catalog, replaces, &mut failures).await?;

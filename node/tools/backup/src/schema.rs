@@ -186,6 +186,8 @@ pub(crate) struct Statement {
     text: String,
     /// With the saved column numbers, if none was dropped, rows need no decoding.
     column_order: Vec<String>,
+    /// A table is created together with them, so that no write finds it without.
+    unique_indexes: Vec<String>,
 }
 
 impl Statement {
@@ -194,6 +196,7 @@ impl Statement {
             subject,
             text,
             column_order: Vec::new(),
+            unique_indexes: Vec::new(),
         }
     }
 
@@ -216,6 +219,7 @@ impl Statement {
         let step = Step::Execute {
             statement: self.text.clone(),
             column_order: self.column_order.clone(),
+            unique_indexes: self.unique_indexes.clone(),
             awaits_rebuilds: true,
         };
         let warnings: Vec<String> = cluster.step(step).await?;
@@ -253,6 +257,7 @@ pub(crate) fn statements(
             .map(|marker| format!("\n    AND {}\n", comment_option(table, marker)));
         // Only the name of a column could have the same text, and it comes earlier.
         let parts = table.create.rsplit_once(&old);
+        let unique = table.dependents.iter().filter(|one| is_unique_index(one));
         all.push(Statement {
             subject: format!("table {}", table.full_name()),
             text: parts.map_or_else(
@@ -260,6 +265,7 @@ pub(crate) fn statements(
                 |(before, after)| [before, &new, after].concat(),
             ),
             column_order: columns.iter().map(|column| column.name.clone()).collect(),
+            unique_indexes: unique.map(|index| index.create.clone()).collect(),
         });
         let subject = format!("table {}", table.full_name());
         all.extend(

@@ -118,6 +118,7 @@ pub(crate) async fn create_staging(
     let step = Step::Execute {
         statement: create_statement(live, name),
         column_order: columns.iter().map(|one| one.name.clone()).collect(),
+        unique_indexes: Vec::new(),
         awaits_rebuilds: true,
     };
     let created: Result<Vec<String>, StepError> = cluster.step(step).await;

@@ -30,6 +30,7 @@ pub(super) async fn set_comment(
         step: Step::Execute {
             statement: format!("ALTER TABLE k.t WITH comment = '{comment}'"),
             column_order: Vec::new(),
+            unique_indexes: Vec::new(),
             awaits_rebuilds,
         },
     };

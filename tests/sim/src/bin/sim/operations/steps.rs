@@ -110,6 +110,7 @@ async fn execute(cluster: &Cluster<'_>, statement: &str, column_order: &[String]
         let step = Step::Execute {
             statement: statement.to_owned(),
             column_order: column_order.to_vec(),
+            unique_indexes: Vec::new(),
             awaits_rebuilds: true,
         };
         post::<Vec<String>>(cluster, Vec::new(), step, &[]).await
