@@ -8,7 +8,8 @@ from datetime import datetime
 
 import pytest
 from cassandra import InvalidRequest
-from pairs import BOTH_KINDS, EVENTUAL, STRONG, Pair, wait
+from cassandra.auth import PlainTextAuthProvider
+from pairs import BOTH_KINDS, EVENTUAL, STRONG, Pair, Side, wait
 from test_copy import faulty
 from workload import repeating
 
@@ -339,7 +340,7 @@ def test_an_interrupted_switch_is_repeated_or_given_up(pair, is_given_up):
     fill(source, EVENTUAL)
     pair.following("--standby").kill()
     run = pair.follow("--switch")
-    run.expect("The source refuses writes from now on")
+    run.expect("Making the source refuse writes")
     run.until(source.standby_tables)
     run.kill()
     write = "UPDATE $t SET v = 2 WHERE k = 1"
@@ -352,3 +353,20 @@ def test_an_interrupted_switch_is_repeated_or_given_up(pair, is_given_up):
     direction.source.cql(write)
     assert "copied" not in direction.catch_up("--standby")
     assert source.rows("t") == standby.rows("t") == [(1, 2, None)]
+
+
+def test_a_switch_without_all_permissions_leaves_the_source_writable(start, connect, spawn, target, keyspace):
+    with start(authenticator="PasswordAuthenticator", authorizer="CassandraAuthorizer") as cluster:
+        (node,) = cluster.nodes
+        with connect(f"{node.address}:{node.port}", auth_provider=PlainTextAuthProvider("cassandra", "cassandra")) as admin:
+            source = Side(node, admin, keyspace)
+            source.create_keyspace()
+            for name in "ab":
+                fill(source, STRONG, name)
+            source.cql("CREATE ROLE g WITH LOGIN = true AND PASSWORD = 'g'", f"GRANT SELECT ON KEYSPACE {keyspace} TO g")
+            source.cql("GRANT ALTER ON $a TO g", "GRANT MODIFY ON $a TO g")
+            ends = "--from", source.address, "--from-username", "g", "--from-password", "g", "--to", target[0]
+            assert "no ALTER permission" in spawn("copy", "--follow", "--switch", *ends, keyspace).end(1).text()
+            assert not source.standby_tables()
+            source.cql("UPDATE $a SET v = 2 WHERE k = 1")
+    target[1].execute(f"DROP KEYSPACE {keyspace}")

@@ -4,7 +4,7 @@ import signal
 import threading
 
 import pytest
-from pairs import BOTH_KINDS, STRONG
+from pairs import BOTH_KINDS, STRONG, wait
 from workload import repeating
 
 USERS = f"CREATE TABLE $users (id int PRIMARY KEY, email text) WITH {STRONG}"
@@ -29,6 +29,16 @@ def test_the_comparison_fails_while_the_standby_lacks_a_unique_index(pair):
     run = pair.follow("--until-caught-up", "--only", "rows,compare")
     run.until(lambda: run.process.poll() is not None)
     assert run.process.returncode != 0 and "users_email_idx" in run.text()
+
+
+def test_a_unique_index_that_the_source_cannot_build_is_reported(pair, spawn):
+    source, standby = pair.source, pair.standby
+    source.cql(USERS, UNIQUE, ANN % 1, "TRUNCATE $users", ANN % 2)
+    spawn("restore", "--undo", f"{source.keyspace}.users", *source.rest).end(1)
+    assert "may lack a unique index" in pair.follow("--switch").end(1).text()
+    assert not source.standby_tables()
+    wait(lambda: "may lack a unique index" in standby.node.nodetool("health"))
+    assert "may lack a unique index" in pair.promote()
 
 
 def test_a_unique_index_waits_for_the_removal_of_older_duplicates(pair):

@@ -164,6 +164,17 @@ impl Definitions {
         Ok(now.is_some_and(|now| !now.has_more_rules_than(before, &self.snapshot)))
     }
 
+    /// Whether the source has not built a unique index of a table, which the target then does not get.
+    pub(super) fn has_unbuilt_index(&self, table: &Table) -> bool {
+        let declared = self
+            .snapshot
+            .live
+            .schema
+            .table(&table.keyspace, &table.name);
+        let both = self.built.as_ref().zip(declared);
+        both.is_some_and(|(built, table)| built.lacks_unique_index(table))
+    }
+
     pub(super) fn tables(&self) -> impl Iterator<Item = &Definition> {
         self.tables.iter()
     }

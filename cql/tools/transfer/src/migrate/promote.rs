@@ -13,7 +13,7 @@ use scylla::statement::Consistency;
 
 use super::definitions::unbuilt;
 use super::standby::{
-    BEHIND, Condition, Phase, Progress, Standby, StandbyTable, UNCHECKED, shown_time,
+    BEHIND, Condition, LACKS_INDEX, Phase, Progress, Standby, StandbyTable, UNCHECKED, shown_time,
 };
 use crate::error::{Error, counted, say};
 use crate::fault::{Backoff, Fault};
@@ -271,6 +271,11 @@ async fn report(cluster: &Cluster, tables: &[(StandbyTable, Progress)]) -> Resul
                 is_whole = false;
             }
             None => {}
+        }
+        if progress.problem.as_deref() == Some(LACKS_INDEX) {
+            say(&format!(
+                "{name}: it may lack a unique index that the source had not built; create that here"
+            ));
         }
         if let Some(written) = progress.written.as_ref().filter(|all| !all.is_empty()) {
             say(&format!(

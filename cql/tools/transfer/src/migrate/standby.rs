@@ -21,9 +21,10 @@ use crate::table::joined;
 /// By this `APPLICATION_NAME` a node tells a follower from other writers.
 pub(super) const APPLICATION_NAME: &str = "messina-follower";
 
-/// The problems for which a table counts as no copy.
+/// The problems that a table has although its follower runs.
 pub(super) const UNCHECKED: &str = "it had rows before it was followed, and no comparison has found it equal yet; \
     run the follower with --until-caught-up";
+pub(super) const LACKS_INDEX: &str = "it may lack a unique index, because the source has not built that yet; see the health of the source";
 pub(super) const BEHIND: &str =
     "it had another follower, and has not caught up with the other tables yet";
 
@@ -80,6 +81,40 @@ pub(super) struct StandbyTable {
 impl StandbyTable {
     pub(super) fn quoted(&self) -> String {
         quote_table(&self.keyspace, &self.name)
+    }
+
+    /// The statement that gives the table this state.
+    fn statement(&self, condition: Condition<'_>) -> String {
+        let mut entries = vec![
+            ("state", self.phase.name().to_owned()),
+            ("follower", self.follower.to_string()),
+            ("source", self.source.clone()),
+            ("source_table", self.source_table.to_string()),
+            ("read_only", self.is_read_only.to_string()),
+        ];
+        entries.extend((self.whole_until).map(|time| ("whole_until", time.to_string())));
+        entries.extend(
+            self.cause
+                .clone()
+                .filter(|_| self.phase == Phase::Copying)
+                .map(|cause| ("cause", cause)),
+        );
+        match condition {
+            Condition::None => {}
+            Condition::Demoting => entries.push(("demote", "true".to_owned())),
+            Condition::After(before) => {
+                entries.push(("from", before.phase.name().to_owned()));
+                entries.push(("replaces", before.follower.to_string()));
+                entries.extend(
+                    (before.cause.is_some() && self.cause.is_none())
+                        .then(|| ("noted", "true".to_owned())),
+                );
+            }
+        }
+        let entries = joined(entries, ", ", |(key, value)| {
+            format!("'{key}': {}", quote_literal(&value))
+        });
+        format!("ALTER TABLE {} WITH standby = {{{entries}}}", self.quoted())
     }
 }
 
@@ -191,7 +226,7 @@ impl<'a> Standby<'a> {
         Ok(Some(standby))
     }
 
-    /// Its tables in these keyspaces, or in all, that are or have been followed.
+    /// The tables in these keyspaces, or in all, that are or have been followed.
     pub(super) async fn tables(&self, keyspaces: &[String]) -> Result<Vec<StandbyTable>, Error> {
         type Names = (Uuid, String, String, String);
         let query = "SELECT table_id, keyspace_name, table_name, state, follower, source, source_table, \
@@ -237,41 +272,20 @@ impl<'a> Standby<'a> {
         table: &StandbyTable,
         condition: Condition<'_>,
     ) -> Result<(), Fault> {
-        let mut entries = vec![
-            ("state", table.phase.name().to_owned()),
-            ("follower", table.follower.to_string()),
-            ("source", table.source.clone()),
-            ("source_table", table.source_table.to_string()),
-            ("read_only", table.is_read_only.to_string()),
-        ];
-        entries.extend((table.whole_until).map(|time| ("whole_until", time.to_string())));
-        entries.extend(
-            table
-                .cause
-                .clone()
-                .filter(|_| table.phase == Phase::Copying)
-                .map(|cause| ("cause", cause)),
-        );
-        match condition {
-            Condition::None => {}
-            Condition::Demoting => entries.push(("demote", "true".to_owned())),
-            Condition::After(before) => {
-                entries.push(("from", before.phase.name().to_owned()));
-                entries.push(("replaces", before.follower.to_string()));
-                entries.extend(
-                    (before.cause.is_some() && table.cause.is_none())
-                        .then(|| ("noted", "true".to_owned())),
-                );
-            }
-        }
-        let entries = joined(entries, ", ", |(key, value)| {
-            format!("'{key}': {}", quote_literal(&value))
-        });
-        let name = table.quoted();
-        let statement = format!("ALTER TABLE {name} WITH standby = {{{entries}}}");
+        let (name, statement) = (table.quoted(), table.statement(condition));
         let refusal = |why| Fault::Permanent(self.cluster.blame(&format!("{name}: {why}")));
         let result = schema::execute(self.cluster, &statement).await?;
         result.map_err(refusal)
+    }
+
+    /// Gives all tables their states or none, whatever they have been.
+    pub(super) async fn demote(&self, tables: &[StandbyTable]) -> Result<(), Fault> {
+        let statements = joined(tables, "", |table| {
+            table.statement(Condition::Demoting) + ";\n"
+        });
+        let batch = format!("BEGIN SCHEMA BATCH\n{statements}APPLY BATCH");
+        let result = schema::execute(self.cluster, &batch).await?;
+        result.map_err(|why| Fault::Permanent(self.cluster.blame(&why)))
     }
 
     /// Runs a statement on `messina_standby` once.

@@ -10,7 +10,7 @@ use super::follow::pair::{FULL_DELTAS, Pair};
 use super::follow::{self, takeover};
 use super::promote::{Promotion, promote};
 use super::standby::lease::{Lease, Status};
-use super::standby::{Condition, Phase, Standby, StandbyTable, uuid};
+use super::standby::{LACKS_INDEX, Phase, Standby, StandbyTable, uuid};
 use super::state::{Followed, Saved};
 use crate::error::{Error, say};
 use crate::fault::Fault;
@@ -87,7 +87,7 @@ impl<'a> Switch<'a> {
             }
             self.retry(async || self.check_standby().await).await?;
             say(
-                "The source refuses writes from now on. If this command fails, run it again, or run `messina promote` on the source.",
+                "Making the source refuse writes. If this command fails and it does, run it again, or run `messina promote` on the source.",
             );
             self.retry(async || self.fence(&definitions).await).await?;
             fenced = ids;
@@ -95,13 +95,21 @@ impl<'a> Switch<'a> {
         }
     }
 
-    /// The source would never get what others have written to the standby.
+    /// The source would never get what others have written to the standby, and would lose an index that this lacks.
     async fn check_standby(&self) -> Result<(), Fault> {
         for table in takeover::concerned(self.context, self.standby).await? {
-            if table.phase.is_followed() && self.standby.progress(&table).await?.written.is_some() {
+            if !table.phase.is_followed() {
+                continue;
+            }
+            let (name, progress) = (table.quoted(), self.standby.progress(&table).await?);
+            if progress.written.is_some() {
                 return Err(Fault::permanent(format!(
-                    "others have written to {} on the standby; drop it there, and let it be copied again",
-                    table.quoted()
+                    "others have written to {name} on the standby; drop it there, and let it be copied again"
+                )));
+            }
+            if progress.problem.as_deref() == Some(LACKS_INDEX) {
+                return Err(Fault::permanent(format!(
+                    "{name} on the standby: {LACKS_INDEX}"
                 )));
             }
         }
@@ -146,8 +154,8 @@ impl<'a> Switch<'a> {
                 cause: None,
             });
         }
+        self.source.demote(&tables).await?;
         for table in &tables {
-            self.source.set(table, Condition::Demoting).await?;
             self.source.clear(table).await?;
         }
         Ok(())

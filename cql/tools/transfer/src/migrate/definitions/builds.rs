@@ -5,6 +5,7 @@ use std::fmt;
 use std::time::Duration;
 
 use cql_client::quote_table;
+use schema_dsl::definition::Table;
 use schema_dsl::plan::percent_of_ring;
 use scylla::value::CqlValue;
 
@@ -71,6 +72,12 @@ impl Built {
         indexes
             .chain(views.map(|view| (Kind::View, &*view.keyspace, &*view.name)))
             .filter(|(kind, keyspace, name)| !self.includes(*kind, keyspace, name))
+    }
+
+    /// Whether a table has a unique index that is not built.
+    pub(super) fn lacks_unique_index(&self, table: &Table) -> bool {
+        let mut unique = table.indexes.iter().filter(|index| index.is_unique);
+        unique.any(|index| !self.includes(Kind::Index, &table.keyspace, &index.name))
     }
 
     pub(super) fn missing_rules(&self, snapshot: &Snapshot) -> usize {

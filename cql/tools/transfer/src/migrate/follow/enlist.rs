@@ -114,8 +114,8 @@ pub(super) async fn enlist(
         let current_at = lease
             .current_at()
             .or(earlier.ordered_until.filter(|_| saved.is_none()));
-        pair.store(Some(&lease), current_at.filter(|_| is_exact))
-            .await?;
+        pair.stored_at.set(current_at.filter(|_| is_exact));
+        pair.store(Some(&lease), pair.stored_at.get()).await?;
     }
     Ok(context.constraints.state.forget_copy(&pair.target)?)
 }

@@ -15,7 +15,7 @@ pub(super) struct Part {
     pub(super) position: Position,
 }
 
-/// Its parts, of which there is at least one.
+/// The parts of a transaction, of which there is at least one.
 pub(super) type Transaction = Vec<Part>;
 
 /// Divides the changes of a page, which never ends within a transaction.
@@ -43,7 +43,7 @@ struct Queue {
     parts: VecDeque<Part>,
     /// Up to where the feed has been read.
     read: Position,
-    /// Its frontier at the cut, until it has been read up to there.
+    /// The frontier at the cut, until the feed has been read up to there.
     end: Option<Position>,
 }
 

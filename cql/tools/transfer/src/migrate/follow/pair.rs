@@ -11,7 +11,9 @@ use crate::feed::position::Position;
 use crate::migrate::definitions::{Definition, Definitions, Link};
 use crate::migrate::rows;
 use crate::migrate::standby::lease::{Lease, Status};
-use crate::migrate::standby::{BEHIND, Condition, Phase, StandbyTable, UNCHECKED, shown_time};
+use crate::migrate::standby::{
+    BEHIND, Condition, LACKS_INDEX, Phase, StandbyTable, UNCHECKED, shown_time,
+};
 use crate::migrate::state::{Followed, Saved};
 use crate::source::{Row, Source};
 
@@ -33,6 +35,8 @@ pub(crate) struct Pair<'a> {
     pub(super) has_joined: Cell<bool>,
     /// Whether it may be older than the other ordered tables until the end of the next cut.
     pub(super) is_behind: Cell<bool>,
+    /// Up to which microsecond a standby had its changes when the tables were set up.
+    pub(super) stored_at: Cell<Option<i64>>,
     /// Whether the clusters and both tables allow whole transactions to be applied in order.
     pub(super) can_be_ordered: bool,
     /// `None` unless the target is a standby.
@@ -60,6 +64,12 @@ impl<'a> Pair<'a> {
             Fault::Permanent(error) => Fault::Permanent(named(error)),
             Fault::Altered => Fault::Altered,
         }
+    }
+
+    /// Whether the target may lack a unique index until the source has built it.
+    pub(super) fn lacks_index(&self) -> bool {
+        self.context.settings.copies_schema
+            && self.definitions.has_unbuilt_index(&self.definition.table)
     }
 
     pub(super) fn has_new_link(&self) -> bool {
@@ -139,7 +149,9 @@ impl<'a> Pair<'a> {
         let is_unchecked = saved.followed.as_ref().is_some_and(|one| one.is_unchecked);
         let status = Status {
             current_at,
-            problem: (self.is_behind.get().then_some(BEHIND)).or(is_unchecked.then_some(UNCHECKED)),
+            problem: (self.is_behind.get().then_some(BEHIND))
+                .or(is_unchecked.then_some(UNCHECKED))
+                .or(self.lacks_index().then_some(LACKS_INDEX)),
         };
         lease.store(&saved, status).await
     }

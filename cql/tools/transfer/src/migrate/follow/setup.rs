@@ -7,7 +7,7 @@ use super::context::Context;
 use super::enlist::{enlist, note_in_file};
 use super::pair::Pair;
 use super::takeover::{Earlier, followed, take_over};
-use crate::error::warn;
+use crate::error::{say, warn};
 use crate::fault::Fault;
 use crate::migrate::definitions::{Aligned, Alignment, Definitions, Followed};
 use crate::migrate::schema;
@@ -89,6 +89,7 @@ impl<'a> Setup<'a> {
                 link: RefCell::new(link),
                 has_joined: Cell::new(false),
                 is_behind: Cell::new(false),
+                stored_at: Cell::new(None),
                 can_be_ordered: is_ordered && is_strong,
                 standby: None,
             };
@@ -112,6 +113,7 @@ impl<'a> Setup<'a> {
             let shown = known
                 .copied()
                 .flatten()
+                .or(pair.stored_at.get())
                 .filter(|_| pair.phase() != Some(Phase::Copying));
             (self.context.current_at.borrow_mut()).insert(name.clone(), shown);
             let mut expiring = self.context.expiring.borrow_mut();
@@ -120,6 +122,11 @@ impl<'a> Setup<'a> {
                 && schema::warn_of_expiry(&pair.definition.table, &pair.definition.declarations())
             {
                 expiring.insert(name.clone());
+            }
+            if pair.lacks_index() {
+                say(&format!(
+                    "{name}: the target gets a unique index only once the source has built it"
+                ));
             }
             if known.is_none() && pair.definition.is_strong && !pair.can_be_ordered {
                 warn(&format!(
@@ -153,7 +160,7 @@ impl<'a> Setup<'a> {
         let mut own = pairs.iter().filter_map(|pair| pair.standby.as_ref());
         own.any(|own| {
             let own = own.borrow();
-            // Its own change between copying and following may be under way.
+            // This follower may be changing it between copying and following.
             let is_same = |table: &StandbyTable| {
                 table.phase.is_followed()
                     && *table
