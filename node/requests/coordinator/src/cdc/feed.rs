@@ -435,7 +435,9 @@ impl Poll<'_> {
         match finding.await {
             Ok(key) => return Ok(Some(key)),
             Err(WriteError::Stale) => {}
-            Err(WriteError::Unreachable(_)) if !self.waits_until.has_passed() => {}
+            // A replica ends its wait for a transaction as `Unreachable`, which arrives from another node as `Failed`.
+            Err(WriteError::Unreachable(_) | WriteError::Failed(_))
+                if !self.waits_until.has_passed() => {}
             Err(error) => return Err(raft_failed(error)),
         }
         tokio::time::sleep(STRONG_STEP).await;
