@@ -97,9 +97,16 @@ fn a_snapshot_and_a_restart_bring_swapped_tables_and_their_events() {
         ["b", "a"].map(|name| after.table("k", name).unwrap().id),
         ids
     );
+    // `leave_behind` has created `t`.
     assert_eq!(
         events(&before, after),
-        ["Dropped a", "Dropped b", "Created a", "Created b"]
+        [
+            "Dropped a",
+            "Dropped b",
+            "Created a",
+            "Created b",
+            "Created t"
+        ]
     );
 }
 

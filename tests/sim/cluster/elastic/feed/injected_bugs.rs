@@ -106,7 +106,7 @@ pub(super) async fn split_and_hasten_low(cluster: &Cluster) {
     covering.await.unwrap();
 }
 
-/// Keeps the changes of group 0 from a node that neither leads it nor is a replica of the only tablet.
+/// Keeps the changes of group 0 from a node that neither leads it nor is a replica of [`HIGH`].
 pub(super) async fn lagging_node(cluster: &Cluster) -> &Member {
     let leader = cluster.leader().await;
     let mut others = cluster.replicas(HIGH).1.into_iter();

@@ -4,18 +4,18 @@ use cql_types::Consistency::Quorum;
 use rstest::rstest;
 use tokio::time::sleep;
 
-use super::super::super::{Member, isolate};
+use super::super::super::Member;
 use super::super::SECOND;
 use super::super::injected_bugs::assert_needed;
 use super::injected_bugs::lagging_node;
-use super::{DEFAULT, ENABLED, Reader, Setup, alter};
+use super::{DEFAULT, ENABLED, LOGGED_KEYS, Reader, Setup, alter};
 use crate::machine::run;
 
 const KEYS: &str = "'enabled': true, 'delta': 'keys'";
 const GAP: &str = "The position is followed by a gap";
 
-async fn set(member: &Member, value: i32) {
-    let update = format!("UPDATE k.t SET v = {value} WHERE p = 1 AND c = 0");
+async fn set(member: &Member, key: i32, value: i32) {
+    let update = format!("UPDATE k.t SET v = {value} WHERE p = {key} AND c = 0");
     member.run(Quorum, &update).await;
 }
 
@@ -36,17 +36,17 @@ fn another_delta_is_a_gap_and_fewer_images_are_not(#[values(false, true)] is_str
         let node = cluster.node(1);
         let mut reader = Reader::from_now(node).await;
         alter(node, ENABLED).await;
-        set(node, 1).await;
+        set(node, 1, 1).await;
         assert_eq!(values(&mut reader, node).await, [Some(1)]);
 
         alter(node, KEYS).await;
         let mut of_keys = Reader::from_now(node).await;
-        set(node, 2).await;
+        set(node, 1, 2).await;
         reader.assert_refused(node, GAP).await;
         assert_eq!(values(&mut of_keys, node).await, [None]);
 
         alter(node, ENABLED).await;
-        set(node, 3).await;
+        set(node, 1, 3).await;
         reader.assert_refused(node, GAP).await;
         of_keys.assert_refused(node, GAP).await;
         assert_eq!(values(&mut Reader::default(), node).await, [Some(3)]);
@@ -73,16 +73,26 @@ fn a_node_that_has_missed_another_delta_gives_no_reader_a_change_without_values(
             KEYS => (current, lagging),
             _ => (lagging, current),
         };
+        // Any other replica would refuse the write of a lagging coordinator as stale.
+        let is_own = |key: &i32| cluster.replicas(*key).0[0].number == writing.number;
+        let key = (1..1_000_000).find(is_own).unwrap();
         // It cannot return while a live node lags.
         let statement = format!("ALTER TABLE k.t WITH cdc = {{{after}}}");
-        let _either = tokio::join!(current.request(Quorum, &statement), async {
+        let (_either, mut reader) = tokio::join!(current.request(Quorum, &statement), async {
             sleep(SECOND).await;
-            let mut reader = Reader::from_now(reading).await;
-            set(writing, 1).await;
+            let reader = Reader::from_now(reading).await;
+            set(writing, key, 1).await;
             sleep(6 * SECOND).await;
-            assert_eq!(reader.next_page(reading).await.unwrap_or_default(), []);
+            let page = reader.clone().next_page(reading).await;
+            assert_eq!(page.unwrap_or_default(), []);
             lagging.end_injections();
+            reader
         });
+        if before == KEYS {
+            sleep(10 * SECOND).await;
+            assert_eq!(reading.run(Quorum, LOGGED_KEYS).await, [key]);
+            assert_eq!(reader.rows(reading).await, []);
+        }
     });
 }
 
@@ -98,16 +108,17 @@ fn a_write_that_is_retried_after_deltas_have_got_values_is_logged_with_them() {
         };
         let cluster = setup.start().await;
         let (node, lagging) = (cluster.replicas(1).0[0], lagging_node(&cluster).await);
-        isolate(&cluster.network, lagging.number);
-        sleep(20 * SECOND).await;
-        alter(node, ENABLED).await;
-        let mut reader = Reader::from_now(node).await;
-        cluster.network.heal();
-        sleep(5 * SECOND).await;
         lagging.set_options(|options| options.write_timeout = 30 * SECOND);
-        tokio::join!(set(lagging, 1), async {
-            sleep(SECOND / 2).await;
-            lagging.end_injections();
+        let statement = format!("ALTER TABLE k.t WITH cdc = {{{ENABLED}}}");
+        let (_either, mut reader) = tokio::join!(node.request(Quorum, &statement), async {
+            sleep(SECOND).await;
+            let reader = Reader::from_now(node).await;
+            // The replica refuses the write as stale, and its coordinator retries it once it has caught up.
+            tokio::join!(set(lagging, 1, 1), async {
+                sleep(SECOND / 2).await;
+                lagging.end_injections();
+            });
+            reader
         });
         values(&mut reader, node).await.contains(&Some(1))
     });
