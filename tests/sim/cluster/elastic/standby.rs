@@ -284,8 +284,13 @@ async fn late_write_fails(bugs: InjectedBugs, table: &str, write: &str, verb: &s
         sleep(SECOND / 50).await;
         replica.run(One, &read_only("following")).await;
     };
-    let (written, ()) = tokio::join!(coordinator.request(Quorum, write), alter);
+    // `request` takes only cells of type `int`, which `[applied]` is not.
+    let shard = write.bytes().map(usize::from).sum();
+    let mut client = coordinator.node.connect(shard).await.unwrap();
+    let parameters = OutgoingParameters::new(Quorum);
+    let (written, ()) = tokio::join!(client.query_with(write, &parameters), alter);
     replica.end_injections();
+    // A hint would be delivered meanwhile.
     sleep(5 * SECOND).await;
     written.is_err() && replica.run(Quorum, "SELECT p FROM k.t").await.is_empty()
 }

@@ -255,6 +255,7 @@ impl InFlightWrites {
             deadline: attempt.deadline,
             errors: Vec::new(),
             may_be_applied: false,
+            may_be_accepted: false,
             straggler_bytes: None,
             decision: None,
             client: Some(client),
@@ -397,6 +398,8 @@ impl InFlightWrites {
             handler.quorum.count(other.unwrap_or(host), true);
         }
         handler.may_be_applied |= may_be_applied(&written);
+        handler.may_be_accepted |=
+            may_be_applied(&written) && !matches!(written, Err(WriteError::Stale));
         if let Err(error) = written {
             handler.errors.push((host, error));
         }
@@ -404,7 +407,7 @@ impl InFlightWrites {
         let stragglers = self.hints.straggler_bytes();
         let is_last = handler.quorum.pending().next().is_none();
         if handler.straggler_bytes.is_some() {
-            if !handler.errors.is_empty() {
+            if !handler.errors.is_empty() && !handler.is_fenced_off() {
                 self.store_hints(handler);
                 handler.errors.clear();
             }
@@ -477,6 +480,13 @@ impl InFlightWrites {
         if handler.errors.is_empty() && handler.quorum.verdict() == Verdict::Reached {
             return Decision {
                 written: Ok(()),
+                hints: Vec::new(),
+            };
+        }
+        if handler.is_fenced_off() {
+            // The errors are kept, and get their hints if a straggler accepts the write.
+            return Decision {
+                written: Err(WriteError::Stale),
                 hints: Vec::new(),
             };
         }

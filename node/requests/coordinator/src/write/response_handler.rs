@@ -107,6 +107,8 @@ pub(super) struct WriteResponseHandler {
     pub(super) errors: Vec<(HostId, WriteError)>,
     /// Whether some replica has it, or may.
     pub(super) may_be_applied: bool,
+    /// The same for the replicas that have not called it stale.
+    pub(super) may_be_accepted: bool,
     /// The memory that it counts for, once it is decided.
     pub(super) straggler_bytes: Option<usize>,
     /// Until the client is told.
@@ -122,6 +124,16 @@ pub(super) struct Decision {
 }
 
 impl WriteResponseHandler {
+    /// Whether it is a client's write that is stale, and that no replica has accepted so far. It is repeated if the newer state
+    /// admits it. A hint would get it past the fence in any case, even into a table that has become read-only.
+    #[inline]
+    pub(super) fn is_fenced_off(&self) -> bool {
+        let mut errors = self.errors.iter();
+        !self.may_be_accepted
+            && self.origin.assigned.is_some()
+            && errors.any(|(_, error)| matches!(error, WriteError::Stale))
+    }
+
     #[inline]
     pub(super) fn respond(&mut self) {
         if self.decision.is_none() {

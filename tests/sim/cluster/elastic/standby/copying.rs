@@ -42,10 +42,13 @@ fn views_and_the_cdc_log_begin_anew_after_a_copy(#[values(TABLE, STRONG)] table:
         follower.query(INSERT).await.unwrap();
         sleep(10 * SECOND).await;
         assert!(member.run(Quorum, logged).await.is_empty());
-        let is_unbuilt = member
-            .request(Quorum, "SELECT p FROM k.by_v")
-            .await
-            .is_err();
+        // Only a strongly consistent view refuses reads until it is built.
+        let select = "SELECT p FROM k.by_v";
+        let is_unbuilt = if table == STRONG {
+            member.request(Quorum, select).await.is_err()
+        } else {
+            member.warnings(select).await.contains("still being built")
+        };
 
         member.run(One, &read_only("following")).await;
         let next = "INSERT INTO k.t (p, v) VALUES (1, 1)";
@@ -53,9 +56,7 @@ fn views_and_the_cdc_log_begin_anew_after_a_copy(#[values(TABLE, STRONG)] table:
         await_builds(&cluster.members).await;
         sleep(SECOND).await;
         assert_eq!(member.run(Quorum, logged).await, [1]);
-        is_unbuilt
-            && member.run(Quorum, "SELECT p FROM k.by_v").await == [0, 1]
-            && generation() > before
+        is_unbuilt && member.run(Quorum, select).await == [0, 1] && generation() > before
     });
 }
 
