@@ -66,6 +66,6 @@ pub use schema_compiler::diff;
 
 #[doc(inline)]
 pub use schema_compiler::{
-    Diagnostic, Severity, Sources, ast, breaking, build, check, codegen, codes,
-    definition, diagnostic, fmt, lex, model, names, options, parse, source,
+    Diagnostic, Severity, Sources, ast, breaking, build, check, codegen, codes, definition,
+    diagnostic, fmt, lex, model, names, options, parse, source,
 };

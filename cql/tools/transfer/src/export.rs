@@ -1,6 +1,5 @@
 //! `COPY TO`: token ranges are read side by side, and other threads turn their pages into text.
 
-pub(crate) mod encode;
 mod output;
 
 use std::sync::Arc;
@@ -24,7 +23,7 @@ use crate::request::{RING, Retry, Scan, binds_tokens, each_row, prepare, split};
 use crate::statement::Statement;
 use crate::summary::Summary;
 use crate::table::{Column, Table, joined};
-use encode::Encoder;
+use crate::value::encode::Encoder;
 use output::Output;
 
 /// More ranges than requests, so that all end at about the same time.

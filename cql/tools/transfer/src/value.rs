@@ -2,6 +2,7 @@
 
 pub(crate) mod date;
 pub(crate) mod date_format;
+pub(crate) mod encode;
 pub(crate) mod number;
 pub(crate) mod read;
 pub(crate) mod style;

@@ -42,6 +42,7 @@ mod ring;
 mod row_difference;
 mod schema_events;
 mod schema_rows;
+mod standby_loss;
 mod standby_rows;
 mod state;
 mod system_cache;
@@ -81,7 +82,7 @@ pub use restore_marker::RestoreMarker;
 pub use ring::Ring;
 pub use schema_events::schema_events;
 pub use schema_rows::{ColumnPart, rows_of_delta, rows_of_keyspace};
-pub use standby_rows::standby_loss_rows;
+pub use standby_loss::standby_loss_rows;
 pub use state::{ClusterState, JoinOptions, LocalNode, SpaceAssignment, history_key};
 pub use system_cache::{RowCursor, SystemTableCache};
 pub use system_keyspaces::{

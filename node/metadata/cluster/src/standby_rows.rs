@@ -1,13 +1,11 @@
 //! The standby states of tables, as `system.messina_standby_tables` says.
 
 use cql_schema::{Diff, Standby, StandbyState, Table};
-use cql_types::{TableId, Uuid, WriteTime};
+use cql_types::{TableId, WriteTime};
 use system_tables::system::messina_standby_tables as standbys;
 use system_tables::{Change, Group0, TableReader, Timestamp};
 
-use crate::cdc_rows::version_rows;
 use crate::load_error::{LoadError, invalid};
-use crate::view_builds::ViewRebuild;
 
 /// A table that never had a standby state gets no rows, so that its changes need no cluster feature.
 pub(crate) fn standby_rows(diff: &Diff<Table>, at: WriteTime) -> Change<Group0> {
@@ -35,33 +33,6 @@ pub(crate) fn standby_rows(diff: &Diff<Table>, at: WriteTime) -> Change<Group0> 
         whole_until: standby.whole_until.map(Timestamp),
     };
     standbys::upsert(&key, &row, at)
-}
-
-/// Has the follower copy a followed table again, or stops a writable one, because it may have lost rows.
-/// `at` is the time of its new `version`.
-///
-/// No write is fenced off: the writers stay the same, and the end of the copy empties the views.
-pub fn standby_loss_rows(table: &Table, version: Uuid, at: WriteTime) -> Change<Group0> {
-    let key = standbys::Key {
-        table_id: table.id.0,
-    };
-    let cause = Standby::cause_of("a recovery of the standby may have lost rows", at);
-    let mut rows = standbys::set_cause(&key, &cause, at).and(version_rows(table, version, at));
-    if table.is_being_copied() {
-        return rows;
-    }
-    // An application may use a writable table by now, and must keep its views and its feed.
-    if table.standby().is_some_and(Standby::notes_others) {
-        rows.add(standbys::set_state(&key, StandbyState::Stopped.name(), at));
-        rows.add(standbys::set_since(&key, at.0, at));
-    } else {
-        rows.add(standbys::set_state(&key, StandbyState::Copying.name(), at));
-        rows.add(standbys::set_since(&key, at.0, at));
-        for view in table.views() {
-            rows.add(ViewRebuild::rows(*view, at));
-        }
-    }
-    rows
 }
 
 pub(crate) fn load_standby(

@@ -8,9 +8,9 @@ use serde_json::value::RawValue;
 
 use super::records::{FIELDS_MAX, Record, Records};
 use crate::error::excerpt;
-use crate::export::encode::is_formula;
 use crate::request::{push_unset, push_value};
 use crate::table::{Column, Kind, simplified};
+use crate::value::encode::is_formula;
 use crate::value::read::{self, is_text, trimmed};
 use crate::value::style::Style;
 

@@ -8,11 +8,11 @@ use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
 use super::dry_run;
-use crate::export::encode::Encoder;
 use crate::fuzz::table;
 use crate::options::Options;
 use crate::request::push_value;
 use crate::statement::Statement;
+use crate::value::encode::Encoder;
 use crate::value::tests::value;
 use crate::{InlineRows, Lines};
 

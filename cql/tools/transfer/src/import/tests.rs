@@ -10,12 +10,12 @@ use super::reader::{Limits, Reader};
 use super::rejects::Rejects;
 use super::target::Target;
 use crate::compress::Compressor;
-use crate::export::encode::Encoder;
 use crate::extension::Compression;
 use crate::fuzz::table;
 use crate::options::Options;
 use crate::request::values;
 use crate::statement::Statement;
+use crate::value::encode::Encoder;
 use crate::value::write;
 
 const COLUMNS: &str = "id int, first_day date, name text, price double";

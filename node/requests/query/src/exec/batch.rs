@@ -18,6 +18,7 @@ use cql_protocol::{
     StatementSource, WriteType,
 };
 use cql_types::{Seconds, WriteTime};
+use node_cluster::ClusterState;
 use tokio::task::yield_now;
 
 use crate::authorization::Caller;
@@ -256,16 +257,8 @@ impl BatchBinder {
         let planned;
         let (statement, parameterized) = match one.source {
             StatementSource::Text(text) => {
-                let has_values = !one.values.is_empty();
-                let found = if caller.follower.is_some() {
-                    Planned::for_follower(state, keyspace, text)
-                } else if self.bypasses_plans {
-                    Planned::exact(state, keyspace, text)
-                } else {
-                    // An event for each statement would crowd the others out of a trace.
-                    self.plans.plan(state, keyspace, text, has_values, |_| {})
-                };
-                planned = found
+                let plans = (!self.bypasses_plans).then_some(&*self.plans);
+                planned = plan_text(plans, caller, state, keyspace, text, !one.values.is_empty())
                     .inspect_err(|error| caller.audit_denial(text, error))
                     .inspect_err(|_| reject(text))?;
                 let literals = planned.literals.as_deref();
@@ -476,4 +469,21 @@ fn note_timestamp(recorder: &Recorder, plan: &WritePlan) -> Result<(), ErrorBody
         recorder.note_use(plan.table().id, Use::Timestamp);
     }
     Ok(())
+}
+
+/// Plans the text of a statement in a batch, through the cache if there is one.
+fn plan_text<'p>(
+    plans: Option<&'p PlanCache>,
+    caller: &Caller,
+    state: &ClusterState,
+    keyspace: Option<&str>,
+    text: &str,
+    has_values: bool,
+) -> Result<Planned<'p>, ErrorBody> {
+    match plans {
+        _ if caller.follower.is_some() => Planned::for_follower(state, keyspace, text),
+        // An event for each statement would crowd the others out of a trace.
+        Some(plans) => plans.plan(state, keyspace, text, has_values, |_| {}),
+        None => Planned::exact(state, keyspace, text),
+    }
 }
