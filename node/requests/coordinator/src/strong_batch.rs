@@ -74,9 +74,9 @@ fn obstacle(error: &WriteError) -> Option<NoTransaction> {
         WriteError::Rejected(
             WriteCause::TransactionTooLarge(..)
             | WriteCause::ViewsTooLarge(..)
-            | WriteCause::CdcTooLarge(..)
-            | WriteCause::EntryTooLarge(..),
+            | WriteCause::CdcTooLarge(..),
         ) => Some(NoTransaction::TooLarge),
+        WriteError::Rejected(cause) if cause.is_entry_too_large() => Some(NoTransaction::TooLarge),
         _ => None,
     }
 }

@@ -327,6 +327,15 @@ pub enum WriteCause {
     Injected(Injected),
 }
 
+impl WriteCause {
+    /// Whether it is [`WriteCause::EntryTooLarge`], of this node or of another.
+    #[must_use]
+    pub fn is_entry_too_large(&self) -> bool {
+        matches!(self, Self::EntryTooLarge(..))
+            || matches!(self, Self::Remote(text) if text.starts_with(ENTRY_TOO_LARGE))
+    }
+}
+
 impl From<CaptureError> for WriteError {
     fn from(error: CaptureError) -> Self {
         Self::Rejected(WriteCause::Capture(error))
@@ -432,15 +441,13 @@ impl WriteError {
     /// Whether it had no effect, because it exceeds a limit of a strongly consistent table. A smaller one may succeed.
     pub fn exceeds_limit(&self) -> bool {
         match self {
-            Self::Rejected(WriteCause::Remote(text)) => {
-                text.starts_with(ENTRY_TOO_LARGE) || text.starts_with(CONDITION_TOO_LARGE)
-            }
+            Self::Rejected(cause) if cause.is_entry_too_large() => true,
+            Self::Rejected(WriteCause::Remote(text)) => text.starts_with(CONDITION_TOO_LARGE),
             Self::Rejected(cause) => matches!(
                 cause,
                 WriteCause::TransactionTooLarge(..)
                     | WriteCause::ViewsTooLarge(..)
                     | WriteCause::CdcTooLarge(..)
-                    | WriteCause::EntryTooLarge(..)
                     | WriteCause::ConditionTooLarge(_)
                     | WriteCause::Capture(CaptureError::TooLarge)
             ),

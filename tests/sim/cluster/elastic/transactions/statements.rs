@@ -126,6 +126,27 @@ fn a_statement_whose_records_outgrow_its_tablet_is_written_separately(
     });
 }
 
+/// Each partition fits a Raft entry of the simulator, but not a record.
+#[test]
+fn a_statement_that_is_too_large_for_its_leader_succeeds_on_any_coordinator() {
+    run(1, async {
+        let cluster = strong_with(InjectedBugs::NONE, 3, 3, 1).await;
+        let table = "CREATE TABLE k.u (p int PRIMARY KEY, t text, n int) \
+                     WITH transactional_mode = 'full'";
+        cluster.node(1).run(Quorum, table).await;
+        sleep(4 * SECOND).await;
+        let text = "x".repeat(24_000);
+        for number in 1..=3 {
+            let node = cluster.node(number);
+            let update = format!("UPDATE k.u SET t = '{text}', n = {number} WHERE p IN (0, 1)");
+            let warnings = node.warnings(&update).await;
+            assert!(warnings.contains("exceeds the limits"), "{warnings}");
+            let values = node.run(Quorum, "SELECT n FROM k.u").await;
+            assert_eq!(values, [i32::from(number); 2]);
+        }
+    });
+}
+
 #[test]
 fn contended_writes_succeed_with_a_warning() {
     const WRITES: i32 = 24;
