@@ -119,6 +119,27 @@ async fn a_standby_refuses_a_restore_at_once_and_its_backup_gives_ordinary_table
     assert_eq!(count(&other, "system.messina_standby_tables").await, 0);
 }
 
+#[tokio::test]
+async fn the_plan_of_a_restore_warns_that_it_stops_a_writable_standby() {
+    const WARNING: &str = "this restore stops that";
+    let node = with_rows(&[]).await;
+    let alter = format!(
+        "ALTER TABLE k.t WITH standby = {{'state': 'following', 'follower': '{FOLLOWER}', 'source': 'east', 'source_table': '{FOLLOWER}'}}"
+    );
+    cql(&node, &alter).await;
+    let location = location(&node);
+    says(&node, &format!("backup {location}"), "1 table").await;
+    let line = format!("restore {location} --only k.t --merge");
+    let dry_run = format!("{line} --dry-run");
+    says(&node, &dry_run, WARNING).await;
+
+    messina(&node, &line).await.expect(&line);
+    let stopped = "system.messina_standby_tables WHERE state = 'stopped' ALLOW FILTERING";
+    assert_eq!(count(&node, stopped).await, 1);
+    let plan = messina(&node, &dry_run).await.expect(&dry_run);
+    assert!(!plan.contains(WARNING), "{plan}");
+}
+
 /// An undo merges the old rows with the copied ones, and a replacement gives the old rows alone.
 #[rstest]
 #[tokio::test]

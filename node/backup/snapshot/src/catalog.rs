@@ -108,6 +108,9 @@ pub struct SavedTable {
     /// Whether it is a standby that refuses all writers but its follower. A restore creates an ordinary table.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_read_only: bool,
+    /// See [`Table::is_followed`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_followed: bool,
     /// The key comes first, in its order.
     pub columns: Vec<SavedColumn>,
     /// The names of the columns that were ever dropped.
@@ -516,6 +519,7 @@ impl SavedTable {
             restore,
             is_being_copied: table.is_being_copied(),
             is_read_only: table.standby().is_some_and(Standby::refuses_others),
+            is_followed: table.is_followed(),
             columns: table.columns().iter().map(saved_column).collect(),
             dropped: table
                 .dropped

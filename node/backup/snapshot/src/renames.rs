@@ -343,6 +343,7 @@ mod tests {
             restore: None,
             is_being_copied: false,
             is_read_only: false,
+            is_followed: false,
             columns: [column("p", "partition_key", None)]
                 .into_iter()
                 .chain(cells)

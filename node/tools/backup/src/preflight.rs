@@ -76,6 +76,7 @@ pub(crate) async fn plan(
         plan.add_table(cluster, source, saved, consent).await?;
         let target = plan.live.catalog.table(&saved.keyspace, &saved.name);
         plan.warnings.extend(expiry::check(saved, target)?);
+        plan.warnings.extend(target.and_then(stopped_follower));
     }
     if plan.live.can_plan {
         plan.try_statements(cluster, source, consent).await?;
@@ -285,6 +286,17 @@ pub(crate) fn check_writable(target: &SavedTable) -> Result<(), String> {
         ));
     }
     Ok(())
+}
+
+/// A warning if the table is a writable standby, which the marker of the restore stops.
+fn stopped_follower(target: &SavedTable) -> Option<String> {
+    target.is_followed.then(|| {
+        format!(
+            "{} follows a table of another cluster, and this restore stops that; to keep it following, restore its source, \
+             or use another name with --as",
+            target.full_name()
+        )
+    })
 }
 
 /// A warning if the table is in another restore, which this one ends.
