@@ -95,8 +95,8 @@ async fn a_time_in_a_released_archive_of_writes_is_restored(#[case] archive: &st
     let steps = steps(&node).await;
     assert_eq!(steps, ["after the backup", "before the backup"]);
     for (select, rows) in released_answers(archive) {
-        // No backup has a CDC log.
-        if !select.contains("_scylla_cdc_log") {
+        // No backup has a CDC log, and a restore makes no standby.
+        if !select.contains("_scylla_cdc_log") && !select.contains("messina_standby") {
             assert!(answer(&node, &select).await == rows, "{select}");
         }
     }

@@ -4,7 +4,7 @@
 
 The archive has a directory for each node, a backup, a scheduled backup with its archive of writes, saved positions
 of feeds, and the release's answers to features/content.cql. A single node with the engine sstable is encrypted.
-Needs release 0.5 or later, cassandra-driver, and the addresses 127.0.9.1 and up.
+Needs a release after 0.5, cassandra-driver, and the addresses 127.0.9.1 and up.
 """
 
 import json

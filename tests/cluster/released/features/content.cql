@@ -39,3 +39,6 @@ SELECT JSON * FROM system.cidr_permissions
 SELECT JSON * FROM system.network_permissions
 SELECT JSON * FROM system_auth.cidr_groups
 SELECT JSON * FROM strong.merged
+SELECT JSON * FROM kept.followed
+SELECT JSON * FROM system.messina_standby_tables
+SELECT JSON column_name, type FROM system_schema.columns WHERE keyspace_name = 'kept' AND table_name = 'messina_standby'

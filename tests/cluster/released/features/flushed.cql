@@ -76,3 +76,7 @@ CREATE TABLE lone.hinted (id int PRIMARY KEY) WITH tombstone_gc = {'mode': 'disa
 CREATE TABLE strong.merged (id int PRIMARY KEY) WITH tablets = {'min_tablet_count': 32}
 INSERT INTO strong.merged (id) VALUES ($i)
 ALTER TABLE strong.merged WITH tablets = {'min_tablet_count': 1}
+-- After 0.5: a standby, whose keyspace gets a table for the positions of its follower.
+CREATE TABLE kept.followed (id int PRIMARY KEY) WITH transactional_mode = 'full'
+INSERT INTO kept.followed (id) VALUES ($i)
+ALTER TABLE kept.followed WITH standby = {'state': 'following', 'follower': '00000000-0000-4000-8000-000000000001', 'source': 'east', 'source_table': '00000000-0000-4000-8000-000000000002', 'read_only': 'true'}
