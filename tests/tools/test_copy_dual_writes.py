@@ -277,7 +277,7 @@ def test_each_write_that_reached_only_one_cluster_is_reconciled(clusters):
 
 
 @with_cassandra
-def test_what_the_copy_cannot_know_is_reconciled(clusters):
+def test_what_the_copy_cannot_know_is_reconciled(request, clusters):
     clusters.both("CREATE TABLE t (k int PRIMARY KEY, v int, l list<int>); CREATE TABLE n (k int PRIMARY KEY, n counter)")
     clusters.source("UPDATE t SET v = 1 WHERE k = 1; UPDATE t SET l = [1, 2] WHERE k = 2")
     clusters.both("UPDATE t SET l = l + [3] WHERE k = 2; UPDATE t SET l = [0] + l WHERE k = 2")
@@ -286,7 +286,10 @@ def test_what_the_copy_cannot_know_is_reconciled(clusters):
     clusters.both("DELETE v FROM t WHERE k = 1")
     clusters.target("UPDATE n SET n = n + 5 WHERE k IN (1, 2)")
     output = clusters.copy(*RECONCILE, status=1)
-    assert "t: reconciling k = 1: only on the target" in output and "add 0 to it on the source" in output
+    # Only Cassandra hides that this row had no marker.
+    is_from_cassandra = request.node.callspec.params["clusters"] == 0
+    assert ("t: reconciling k = 1: only on the target" in output) == is_from_cassandra
+    assert "add 0 to it on the source" in output
     assert len(clusters.equal_rows("l, writetime(l)")) == 1
     clusters.source("UPDATE n SET n = n + 0 WHERE k = 2")
     clusters.copy(*RECONCILE)

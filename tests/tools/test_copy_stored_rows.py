@@ -5,6 +5,8 @@ import signal
 
 import pytest
 import test_copy_dual_writes
+from pairs import as_release
+from test_copy import faulty
 from test_copy_dual_writes import (
     COMPARE,
     RECONCILE,
@@ -37,6 +39,51 @@ def logged(clusters):
     return clusters.sessions[1].execute("SELECT count(*) FROM t_scylla_cdc_log").one()[0]
 
 
+@pytest.fixture
+def hidden_markers(clusters):
+    """The source looks like release 0.5, which does not tell row markers."""
+    with faulty(clusters.addresses[0], lambda _: False, as_release) as proxy:
+        clusters.addresses[0] = proxy
+        yield
+
+
+MARKED = """INSERT INTO t (k) VALUES (1) USING TTL 0; INSERT INTO t (k) VALUES (2) USING TTL 5000;
+    INSERT INTO t (k) VALUES (3) USING TTL 0; UPDATE t USING TTL 5000 SET v = 1 WHERE k = 3;
+    UPDATE t USING TTL 5000 SET v = 1 WHERE k = 4"""
+
+
+def markers(session):
+    rows = session.execute("SELECT k, system.row_marker_writetime(), system.row_marker_ttl() FROM t")
+    return {k: (time, ttl and round(ttl, -3)) for k, time, ttl in rows}
+
+
+@pytest.mark.parametrize("mode", [(), RECONCILE, ("--follow",)], ids=["copy", "reconcile", "follow"])
+def test_row_markers_are_not_guessed_if_the_source_tells_them(clusters, mode):
+    clusters.both("CREATE TABLE t (k int PRIMARY KEY, v int) WITH default_time_to_live = 9000 AND cdc = {'enabled': true}")
+    clusters.source(MARKED)
+    output = clusters.copy(*mode, *["--until-caught-up"] * ("--follow" in mode)) + clusters.copy(*COMPARE)
+    assert "GUESSED" not in output and "NOT COMPARED" not in output and "4 rows equal\n" in output
+    ours, theirs = map(markers, clusters.sessions)
+    assert theirs == ours and ours[4] == (None, None)
+
+
+def test_a_row_that_the_target_has_deleted_gets_the_marker_of_the_source(clusters):
+    clusters.both("CREATE TABLE t (k int PRIMARY KEY, v int) WITH default_time_to_live = 9000")
+    clusters.source(MARKED)
+    clusters.target("DELETE FROM t WHERE k IN (1, 2, 3, 4)")
+    assert "reconciled 4 rows" in clusters.copy(*RECONCILE)
+    found = {k: (time is not None, ttl) for k, (time, ttl) in markers(clusters.sessions[1]).items()}
+    assert found == {1: (True, None), 2: (True, 5000), 3: (True, None), 4: (False, None)}
+
+
+def test_markers_that_an_earlier_copy_has_guessed_are_neither_different_nor_certain(clusters):
+    clusters.both("CREATE TABLE t (k int PRIMARY KEY)")
+    clusters.source("INSERT INTO t (k) VALUES (1); INSERT INTO t (k) VALUES (2) USING TTL 5000")
+    clusters.target("INSERT INTO t (k) VALUES (1); INSERT INTO t (k) VALUES (2)", at=1)
+    assert "t: NOT COMPARED: the TTL of 1 row without cells" in clusters.copy(*COMPARE)
+
+
+@pytest.mark.usefixtures("hidden_markers")
 @pytest.mark.parametrize("mode", [(), RECONCILE], ids=["copy", "reconcile"])
 @pytest.mark.parametrize(("kind", "first", "second"), [("set<int>", "{1}", "{2}"), ("list<int>", "[1]", "[2]")])
 def test_a_row_outlives_elements_of_different_ages(clusters, mode, kind, first, second):
@@ -47,6 +94,7 @@ def test_a_row_outlives_elements_of_different_ages(clusters, mode, kind, first, 
     assert len(clusters.equal_rows()) == 1
 
 
+@pytest.mark.usefixtures("hidden_markers")
 def test_a_strongly_consistent_row_does_not_get_the_ttl_of_a_later_update(clusters):
     clusters.source(f"CREATE TABLE t (k int PRIMARY KEY, v int, w int) {STRONG}")
     clusters.source("INSERT INTO t (k, v) VALUES (1, 1); UPDATE t USING TTL 9000 SET w = 1 WHERE k = 1")
@@ -55,6 +103,7 @@ def test_a_strongly_consistent_row_does_not_get_the_ttl_of_a_later_update(cluste
     assert "ttl" not in stored.split('"marker":')[1].split("}")[0]
 
 
+@pytest.mark.usefixtures("hidden_markers")
 @pytest.mark.parametrize(("default", "outcome"), [(0, "gets no TTL"), (9000, "gets the table's default TTL of 9000 s")])
 def test_each_command_counts_the_rows_whose_ttl_is_hidden(clusters, default, outcome):
     clusters.source(f"""CREATE TABLE t (k int PRIMARY KEY, v int, w int) WITH default_time_to_live = {default};

@@ -156,6 +156,28 @@ def test_a_slow_copy_takes_turns_with_the_feed(follow, cql, standby):
         assert "54 rows equal" in run.end().text()
 
 
+@pytest.mark.parametrize("kind", ["release"])
+@pytest.mark.parametrize("mode", ["", f"WITH {STRONG}"], ids=["eventual", "strong"])
+def test_a_row_that_is_too_large_for_cdc_is_copied_and_followed(follow, cql, session, standby, keyspace, mode):
+    to, new, _ = standby
+
+    def described(side):
+        return side.execute(f"DESCRIBE TABLE {keyspace}.t").one().create_statement
+
+    cql(f"CREATE TABLE $t (k int PRIMARY KEY, a blob, b blob, e set<int>, m map<int, int>, v int CHECK v > 0, w int) {mode}")
+    for column in "ab":
+        session.execute(session.prepare(f"UPDATE {keyspace}.t SET {column} = ? WHERE k = 1"), [bytes(1_200_000)])
+    cql("UPDATE $t SET e = {1, 2}, m = {1: 1}, v = 1, w = 1 WHERE k = 1", f"ALTER TABLE $t WITH {CDC}")
+    run = follow(to)
+    run.expect("Following 1 of 1 table")
+    assert "cdc = {" in described(new) and "CHECK" not in described(new)
+    cql("UPDATE $t SET e = e - {1}, v = 2, w = null WHERE k = 1")
+    run.process.send_signal(signal.SIGUSR1)
+    output = run.end().text()
+    assert "suspending the option cdc" in output and "1 row equal" in output
+    assert described(new) == described(session)
+
+
 def test_a_filled_table_is_followed_while_it_waits_for_its_copy(follow, spawn, cql, address, kind, standby, keyspace, tmp_path):
     to, new, is_messina = standby
     plain = "copy", "--from", address, "--to", to, "--jobs", "1", keyspace

@@ -697,8 +697,10 @@ impl Copy<'_> {
             .declarations(&self.from.session)
             .await
             .map_err(|e| self.from.blame(&e))?;
-        let from = Source::new(self.from, table.clone()).await?.read_only();
-        let to = Source::new(self.to, table.clone()).await?;
+        let from = Source::with_markers(self.from, table.clone())
+            .await?
+            .read_only();
+        let to = Source::with_markers(self.to, table.clone()).await?;
         let mut refused = 0;
         if let Some(constraints) = self.copying() {
             schema::warn_of_expiry(&table, &declared);
@@ -707,7 +709,7 @@ impl Copy<'_> {
                 let suspended = constraints.suspend(&table, &declared, Afterwards::Own);
                 suspended.await.map_err(Fault::into_error)?;
                 let rules = Rules::for_copy([&from, &to], constraints).await?;
-                rows::copy_with(
+                rows::copy(
                     [&from, &to],
                     constraints.state,
                     self.jobs,

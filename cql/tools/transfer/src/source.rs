@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::net::IpAddr;
 
 use cql_client::{Environment, describe_failure};
-use cql_types::{CqlType, ListIter, MapIter, TupleIter, to_literal, validate};
+use cql_types::{CqlType, ListIter, MapIter, TupleIter, Uuid, to_literal, validate};
 use scylla::client::session::Session;
 use scylla::deserialize::row::DeserializeRow;
 use scylla::errors::ExecutionError;
@@ -102,6 +102,22 @@ impl Cluster {
         }
     }
 
+    /// `None` for Cassandra, and for a cluster that has not finalized its upgrade from release 0.5. Any other can be a
+    /// standby and tells row markers, but has no ID while group 0 is being recovered.
+    pub(crate) async fn standby_id(&self) -> Result<Option<Option<Uuid>>, Error> {
+        let query = "SELECT cluster_id, enabled_features FROM system.messina_cluster";
+        let result = Retry::default().run(|| self.session.query_unpaged(query, ()));
+        let rows = match result.await {
+            Err(error) if WriteOutcome::of(&error) == WriteOutcome::Refused => return Ok(None),
+            Err(error) => return Err(self.blame(&describe_failure(&error))),
+            Ok(result) => result.into_rows_result().map_err(|e| self.blame(&e))?,
+        };
+        let (id, features): (Option<Uuid>, Option<Vec<String>>) =
+            rows.first_row().map_err(|e| self.blame(&e))?;
+        let mut features = features.iter().flatten();
+        Ok(features.any(|name| name == "standby_tables").then_some(id))
+    }
+
     /// Whether all tables of a keyspace are strongly consistent.
     async fn has_global_consistency(&self, keyspace: &str) -> Result<bool, Error> {
         let query = "SELECT column_name FROM system_schema.columns WHERE keyspace_name = 'system_schema' \
@@ -192,6 +208,25 @@ pub(crate) struct Cell {
     pub(crate) ttl: i32,
 }
 
+/// What lets a row exist without cells. An `INSERT` writes one, and an `UPDATE` does not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Marker {
+    /// The read does not tell.
+    Unknown,
+    Absent,
+    /// Its write time and TTL, as in a [`Cell`].
+    Live(i64, i32),
+}
+
+impl Marker {
+    pub(crate) const fn live(self) -> Option<(i64, i32)> {
+        match self {
+            Self::Live(time, ttl) => Some((time, ttl)),
+            Self::Unknown | Self::Absent => None,
+        }
+    }
+}
+
 /// A row, or the static cells of a partition.
 #[derive(Clone, Debug)]
 pub(crate) struct Row {
@@ -202,8 +237,7 @@ pub(crate) struct Row {
     pub(crate) cells: Vec<Cell>,
     /// Seconds since the Unix epoch.
     pub(crate) read_at: i64,
-    /// The write time and TTL of its row marker, which only an [exact](Source::exact) read tells.
-    pub(crate) marker: Option<(i64, i32)>,
+    pub(crate) marker: Marker,
 }
 
 impl Row {
@@ -215,7 +249,7 @@ impl Row {
             is_static: key.len() < table.key_len(),
             cells: Vec::new(),
             read_at: 0,
-            marker: None,
+            marker: Marker::Unknown,
         }
     }
 
@@ -269,7 +303,9 @@ pub(crate) struct Source<'a> {
     pub(crate) has_times: Vec<bool>,
     /// Whether it takes `USING TIMESTAMP`, as strongly consistent tables do not.
     pub(crate) takes_times: bool,
-    /// Whether rows have their markers, and the elements of lists their keys as paths.
+    /// Whether rows have their markers.
+    pub(crate) has_markers: bool,
+    /// Whether the elements of lists have their keys as paths.
     is_exact: bool,
     /// The beginning of each query, up to `WHERE`.
     select: String,
@@ -281,15 +317,26 @@ pub(crate) struct Source<'a> {
 
 impl<'a> Source<'a> {
     pub(crate) async fn new(cluster: &'a Cluster, table: Table) -> Result<Self, Error> {
-        Self::with(cluster, table, false).await
+        Self::with(cluster, table, false, false).await
     }
 
-    /// Also reads what only Messina tells, after release 0.5.
+    /// Also reads the row markers if the cluster tells them.
+    pub(crate) async fn with_markers(cluster: &'a Cluster, table: Table) -> Result<Self, Error> {
+        let has_markers = !table.has_counters() && cluster.standby_id().await?.is_some();
+        Self::with(cluster, table, has_markers, false).await
+    }
+
+    /// Reads the row markers and the keys of lists, which only Messina tells, after release 0.5.
     pub(crate) async fn exact(cluster: &'a Cluster, table: Table) -> Result<Self, Error> {
-        Self::with(cluster, table, true).await
+        Self::with(cluster, table, true, true).await
     }
 
-    async fn with(cluster: &'a Cluster, table: Table, is_exact: bool) -> Result<Self, Error> {
+    async fn with(
+        cluster: &'a Cluster,
+        table: Table,
+        has_markers: bool,
+        is_exact: bool,
+    ) -> Result<Self, Error> {
         let (name, token) = (table.quoted(), table.token());
         let mut has_times = Vec::new();
         let mut select = format!("SELECT {token}");
@@ -310,7 +357,7 @@ impl<'a> Source<'a> {
             }
             has_times.push(has);
         }
-        if is_exact {
+        if has_markers {
             select += ", system.row_marker_writetime(), system.row_marker_ttl()";
         }
         let select = format!("{select} FROM {name} WHERE");
@@ -325,6 +372,7 @@ impl<'a> Source<'a> {
         let mut source = Self {
             cluster,
             has_times,
+            has_markers,
             is_exact,
             takes_times: cluster.takes_times(&table).await?,
             range,
@@ -483,8 +531,12 @@ impl<'a> Source<'a> {
                     name_elements(column, keys, out.split_at_mut(first).1)?;
                 }
             }
-            let marker = next().and_then(bigint);
-            let marker = marker.map(|time| (time, next().and_then(seconds).unwrap_or(0)));
+            let marker = match next().and_then(bigint) {
+                Some(time) => Marker::Live(time, next().and_then(seconds).unwrap_or(0)),
+                // Otherwise the row lives by cells that the read does not show, as under a mask.
+                None if self.has_markers && !cells.is_empty() => Marker::Absent,
+                None => Marker::Unknown,
+            };
             let own = key
                 .get(..partition_len)
                 .ok_or("a row has no partition key")?;
@@ -496,7 +548,7 @@ impl<'a> Source<'a> {
                     is_static: true,
                     cells: statics,
                     read_at,
-                    marker: None,
+                    marker: Marker::Unknown,
                 });
             }
             if key.len() == key_len {

@@ -213,10 +213,8 @@ impl<'a> Comparison<'a> {
                 if order.is_le() {
                     findings.note_source(row);
                 }
-                if order.is_eq() {
-                    let mut sides = source.iter().chain(&target);
-                    let guess = sides.find_map(|row| Guess::of(table, row));
-                    findings.guesses.add(guess);
+                if let Some(other) = target.as_ref().filter(|_| order.is_eq()) {
+                    findings.guesses.add(Guess::between(table, row, other));
                 }
                 if findings.rows.is_multiple_of(1_024) {
                     self.progress

@@ -56,6 +56,11 @@ pub(super) async fn of_target(
     Ok(theirs)
 }
 
+/// Whether an entry of the state file is for another rule. Their names begin with a word, as no quoted column does.
+fn is_rule(name: &str) -> bool {
+    name.starts_with("the ")
+}
+
 fn lines(statements: &BTreeMap<String, String>) -> String {
     joined(statements.values(), "", |one| format!("\n  {one}"))
 }
@@ -149,15 +154,17 @@ impl<'a> Constraints<'a> {
                  allow that with --suspend-constraints, or leave the table out with --exclude",
             ));
         }
-        let (pending, end) = match afterwards {
+        let mut pending = self.state.constraints(&name);
+        let end = match afterwards {
             Afterwards::Own => {
-                let earlier = self.state.constraints(&name).into_iter();
-                (
-                    earlier.chain(theirs.clone()).collect(),
-                    "until the table is copied",
-                )
+                pending.extend(theirs.clone());
+                "until the table is copied"
             }
-            Afterwards::OfSource => (ours, "and adding those of the source when the command ends"),
+            Afterwards::OfSource => {
+                pending.retain(|name, _| is_rule(name));
+                pending.extend(ours);
+                "and adding those of the source when the command ends"
+            }
         };
         let _dropping = self.dropping.lock().await;
         if !pending.is_empty() {
@@ -196,6 +203,7 @@ impl<'a> Constraints<'a> {
         suspend: &str,
         resume: &str,
     ) -> Result<(), Error> {
+        debug_assert!(is_rule(rule));
         let _dropping = self.dropping.lock().await;
         self.catch_signals().await;
         let earlier = self.state.constraints(table);
@@ -214,21 +222,33 @@ impl<'a> Constraints<'a> {
 
     /// Adds the suspended constraints of a table, and returns how many the target refused. Those stay in the state file.
     pub(super) async fn resume(&self, table: &str) -> Result<u64, Error> {
-        let mut refused = BTreeMap::new();
+        self.resume_chosen(table, |_| true).await
+    }
+
+    /// Restores only the other rules, because a followed table has no constraints until the command ends.
+    pub(super) async fn resume_rules(&self, table: &str) -> Result<u64, Error> {
+        self.resume_chosen(table, is_rule).await
+    }
+
+    async fn resume_chosen(&self, table: &str, is_chosen: fn(&str) -> bool) -> Result<u64, Error> {
+        let (mut left, mut refused) = (BTreeMap::new(), 0);
         for (column, statement) in self.state.constraints(table) {
+            if !is_chosen(&column) {
+                left.insert(column, statement);
+                continue;
+            }
             let added = execute(self.to, &statement).await.map_err(|error| {
                 let tables = self.state.tables_with_constraints().join(", ");
                 format!("the constraints or options of {tables} are still suspended {error}; run the same command again")
             });
             if let Err(why) = added? {
                 say(&format!("{table}: REFUSED {statement} {why}"));
-                refused.insert(column, statement);
+                left.insert(column, statement);
+                refused += 1;
             }
         }
-        let count = refused.len() as u64;
-        self.state
-            .set_constraints(table, refused, &self.hosts)
-            .map(|()| count)
+        self.state.set_constraints(table, left, &self.hosts)?;
+        Ok(refused)
     }
 
     pub(super) async fn resume_all(&self) -> Result<u64, Error> {

@@ -11,7 +11,7 @@ use super::guesses::{KEY_ONLY_TIME, marker};
 use super::statements::{Write, using};
 use super::{lists, pieces};
 use crate::request::{bound_key, push_unset, push_value};
-use crate::source::{Cell, Row, assembled, bigint, key_condition};
+use crate::source::{Cell, Marker, Row, assembled, bigint, key_condition};
 use crate::table::{Column, Table, is_list, joined};
 
 const IN_FUTURE: &str = "its write time is in the future; write or delete it on both clusters with a later USING TIMESTAMP";
@@ -29,6 +29,8 @@ pub(super) type Requests = Result<Vec<Vec<Write<'static>>>, &'static str>;
 pub(super) struct Corrections<'a> {
     pub(super) table: &'a Table,
     pub(super) row: &'a Row,
+    /// The marker of the source's row.
+    pub(super) marker: Marker,
     /// When the differences were first read.
     pub(super) since: i64,
     /// A time that every write in flight is newer than, even from a client whose clock is behind.
@@ -80,7 +82,9 @@ impl Corrections<'_> {
             (None, ..) if difference.aspect == Aspect::ExtraRow => {
                 self.delete("", theirs.map_or(settled, Ok)?)
             }
-            (None, ..) => match marker(source).map(|cell| (cell.time, cell.ttl)) {
+            // The cells make the row, and their differences follow.
+            (None, ..) if self.marker == Marker::Absent => return Ok(Vec::new()),
+            (None, ..) => match self.marker_lifetime(source) {
                 None if !is_hidden => self.insert(None, KEY_ONLY_TIME),
                 Some((Some(time), ttl)) if !is_hidden => self.insert(Some(ttl), time),
                 Some((Some(_), ttl)) => self.insert(Some(ttl), settled?),
@@ -115,6 +119,12 @@ impl Corrections<'_> {
             (Some(_), None, None) => return Ok(Vec::new()),
         };
         Ok(vec![vec![write]])
+    }
+
+    /// The write time and TTL of the marker, or else of the cell that it is guessed from.
+    fn marker_lifetime(&self, cells: &[Cell]) -> Option<(Option<i64>, i32)> {
+        let told = self.marker.live().map(|(time, ttl)| (Some(time), ttl));
+        told.or_else(|| marker(cells).map(|cell| (cell.time, cell.ttl)))
     }
 
     /// Ends a statement with the row's key.

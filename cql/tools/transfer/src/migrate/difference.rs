@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use cql_types::{CqlType, compare};
 
-use crate::source::{Cell, Row};
+use crate::source::{Cell, Marker, Row};
 use crate::table::{Column, Table, is_list};
 
 /// Seconds by which a copy may expire later: its TTL ran on between reading and writing.
@@ -144,6 +144,24 @@ fn next_lengths(column: &Column, ours: &[Cell], theirs: &[Cell]) -> Option<(usiz
 }
 
 /// `age` is how many seconds later the second was read.
+fn is_same_ttl(a: i32, b: i32, age: i64) -> bool {
+    let gap = i64::from(b) + age - i64::from(a);
+    (a == 0) == (b == 0) && (a == 0 || gap.abs() <= TTL_SLACK)
+}
+
+/// Whether both clusters tell that the markers of a row last equally long. Other markers are no difference, because
+/// release 0.5 has guessed those of its copies.
+pub(super) fn has_same_marker(ours: &Row, theirs: &Row) -> bool {
+    match (ours.marker, theirs.marker) {
+        (Marker::Absent, Marker::Absent) => true,
+        (Marker::Live(_, a), Marker::Live(_, b)) => {
+            is_same_ttl(a, b, theirs.read_at - ours.read_at)
+        }
+        _ => false,
+    }
+}
+
+/// `age` is how many seconds later the second was read.
 fn cell_difference(column: &Column, a: &Cell, b: &Cell, age: i64) -> Option<Aspect> {
     // A user type may or may not end with its null fields.
     let has_udt = || column.ty.any(&|ty| matches!(ty, CqlType::Udt { .. }));
@@ -162,8 +180,7 @@ fn cell_difference(column: &Column, a: &Cell, b: &Cell, age: i64) -> Option<Aspe
         return Some(Aspect::Value);
     }
     let (a_time, b_time) = a.time.zip(b.time)?;
-    let gap = i64::from(b.ttl) + age - i64::from(a.ttl);
-    if (a.ttl == 0) != (b.ttl == 0) || a.ttl != 0 && gap.abs() > TTL_SLACK {
+    if !is_same_ttl(a.ttl, b.ttl, age) {
         return Some(Aspect::Ttl);
     }
     (a_time != b_time).then_some(Aspect::WriteTime)

@@ -1,15 +1,16 @@
-//! What a copy must guess, because CQL does not show it: above all a row's marker, which lets it outlive its cells.
+//! What a copy must guess, if the source does not show it: above all a row's marker, which lets it outlive its cells.
 
 use std::cmp::Reverse;
 
+use super::difference::has_same_marker;
 use crate::error::{Error, counted, say};
-use crate::source::{Cell, Row, Source};
+use crate::source::{Cell, Marker, Row, Source};
 use crate::table::Table;
 
 /// The write time of a row that has only its key. Every real write or delete is newer.
 pub(super) const KEY_ONLY_TIME: i64 = 1;
 
-/// The cell whose write time and TTL a row's marker gets. The oldest most likely came with the row.
+/// The cell whose write time and TTL an unknown marker gets. The oldest most likely came with the row.
 pub(super) fn marker(cells: &[Cell]) -> Option<&Cell> {
     let age = |cell: &&Cell| (cell.time.is_none(), cell.time);
     (cells.iter()).min_by_key(|cell| (age(cell), cell.ttl != 0, Reverse(cell.ttl)))
@@ -28,11 +29,22 @@ pub(super) enum Guess {
 impl Guess {
     const ALL: [Self; 3] = [Self::WithoutCells, Self::Expiring, Self::Untimed];
 
+    /// What a copy of the row guesses.
     pub(super) fn of(table: &Table, row: &Row) -> Option<Self> {
+        Self::with(table, row, row.marker != Marker::Unknown)
+    }
+
+    /// What a comparison of the source's row with the target's leaves open.
+    pub(super) fn between(table: &Table, ours: &Row, theirs: &Row) -> Option<Self> {
+        let is_same = has_same_marker(ours, theirs);
+        Self::with(table, ours, is_same).or_else(|| Self::with(table, theirs, is_same))
+    }
+
+    fn with(table: &Table, row: &Row, is_marker_known: bool) -> Option<Self> {
         if row.cells.iter().any(|cell| cell.time.is_none()) {
             // Counters have no write times either, but they never expire.
             (!table.has_counters()).then_some(Self::Untimed)
-        } else if row.is_static {
+        } else if row.is_static || is_marker_known {
             None
         } else {
             marker(&row.cells).map_or(Some(Self::WithoutCells), |cell| {
@@ -136,9 +148,33 @@ mod tests {
             is_static: false,
             cells: lifetimes.iter().enumerate().map(cell).collect(),
             read_at: 0,
-            marker: None,
+            marker: Marker::Unknown,
         };
         assert_eq!(marker(&row.cells).map(|cell| cell.column), oldest);
         assert_eq!(Guess::of(&crate::fuzz::table("k int"), &row), guess);
+    }
+
+    #[rstest]
+    #[case(Marker::Live(7, 0), Marker::Live(1, 0), true)]
+    #[case(Marker::Live(7, 500), Marker::Live(7, 510), true)]
+    #[case(Marker::Live(7, 500), Marker::Live(1, 9_000), false)]
+    #[case(Marker::Live(7, 0), Marker::Live(1, 60), false)]
+    #[case(Marker::Live(7, 0), Marker::Unknown, false)]
+    fn a_comparison_is_certain_only_of_markers_that_last_equally_long(
+        #[case] ours: Marker,
+        #[case] theirs: Marker,
+        #[case] is_certain: bool,
+    ) {
+        let table = crate::fuzz::table("k int");
+        let [ours, theirs] = [ours, theirs].map(|marker| Row {
+            token: 0,
+            key: Vec::new(),
+            is_static: false,
+            cells: Vec::new(),
+            read_at: 0,
+            marker,
+        });
+        assert_eq!(Guess::of(&table, &ours), None);
+        assert_eq!(Guess::between(&table, &ours, &theirs).is_none(), is_certain);
     }
 }

@@ -22,7 +22,7 @@ use super::writes::{RECENT_MICROS, Writes};
 use crate::error::{Error, counted, say};
 use crate::fault::Fault;
 use crate::request::{BATCH_BYTES, Retry};
-use crate::source::Row;
+use crate::source::{Marker, Row};
 use crate::table::is_list;
 
 /// A tombstone or a row marker shows only after the first attempt, and a request can fail.
@@ -242,6 +242,7 @@ impl Reconciliation<'_> {
                 let corrections = Corrections {
                     table,
                     row,
+                    marker: missing.map_or(Marker::Unknown, |row| row.marker),
                     since: lasting.since,
                     settled: lasting.since - self.rereader.delay_micros(),
                     has_logical_times: self.has_logical_times,

@@ -58,18 +58,8 @@ pub(super) fn ranges(jobs: usize) -> Vec<TokenRange> {
 }
 
 /// Returns how many rows the target has refused. The copy of a followed table pauses after `slice`.
+/// Those of the target's `rules` that refuse a row are suspended.
 pub(super) async fn copy(
-    from: &Source<'_>,
-    to: &Source<'_>,
-    state: &State,
-    jobs: usize,
-    slice: Option<Duration>,
-) -> Result<u64, Error> {
-    copy_with([from, to], state, jobs, slice, None).await
-}
-
-/// Like [`copy`], but suspends those of the target's `rules` that refuse a row.
-pub(super) async fn copy_with(
     [from, to]: [&Source<'_>; 2],
     state: &State,
     jobs: usize,

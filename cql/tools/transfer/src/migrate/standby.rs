@@ -14,12 +14,14 @@ use super::schema;
 use super::statements::Statements;
 use crate::error::Error;
 use crate::fault::Fault;
-use crate::request::{Retry, WriteOutcome};
 use crate::source::Cluster;
 use crate::table::joined;
 
 /// By this `APPLICATION_NAME` a node tells a follower from other writers.
 pub(super) const APPLICATION_NAME: &str = "messina-follower";
+
+/// A schema batch may have 1,000 statements and 8 MiB, and each statement writes its whole table.
+const DEMOTIONS_MAX: usize = 256;
 
 /// The problems that a table has although its follower runs.
 pub(super) const UNCHECKED: &str = "it had rows before it was followed, and no comparison has found it equal yet; \
@@ -118,6 +120,17 @@ impl StandbyTable {
     }
 }
 
+/// The schema batches that give tables these states.
+fn demotions(tables: &[StandbyTable]) -> Vec<String> {
+    let batch = |tables: &[StandbyTable]| {
+        let statements = joined(tables, "", |table| {
+            table.statement(Condition::Demoting) + ";\n"
+        });
+        format!("BEGIN SCHEMA BATCH\n{statements}APPLY BATCH")
+    };
+    tables.chunks(DEMOTIONS_MAX).map(batch).collect()
+}
+
 /// What a change of a table's state depends on.
 #[derive(Clone, Copy)]
 pub(super) enum Condition<'t> {
@@ -169,22 +182,9 @@ pub(super) struct Standby<'a> {
 impl<'a> Standby<'a> {
     /// `None` for Cassandra, and for a cluster that has not finalized its upgrade from release 0.5.
     pub(super) async fn of(cluster: &'a Cluster) -> Result<Option<Self>, Error> {
-        let query = "SELECT cluster_id, enabled_features FROM system.messina_cluster";
-        let result = Retry::default().run(|| cluster.session.query_unpaged(query, ()));
-        let rows = match result.await {
-            Err(error) if WriteOutcome::of(&error) == WriteOutcome::Refused => return Ok(None),
-            Err(error) => return Err(Fault::of(cluster, &error).into_error()),
-            Ok(result) => result.into_rows_result().map_err(|e| cluster.blame(&e))?,
-        };
-        let (id, features): (Option<Uuid>, Option<Vec<String>>) =
-            rows.first_row().map_err(|e| cluster.blame(&e))?;
-        if !features
-            .iter()
-            .flatten()
-            .any(|name| name == "standby_tables")
-        {
+        let Some(id) = cluster.standby_id().await? else {
             return Ok(None);
-        }
+        };
         let id =
             id.ok_or_else(|| cluster.blame(&"group 0 is being recovered; try again afterwards"))?;
         Ok(Some(Self {
@@ -278,14 +278,13 @@ impl<'a> Standby<'a> {
         result.map_err(refusal)
     }
 
-    /// Gives all tables their states or none, whatever they have been.
+    /// Gives tables their states, whatever they have been. Each schema batch changes all of its tables or none.
     pub(super) async fn demote(&self, tables: &[StandbyTable]) -> Result<(), Fault> {
-        let statements = joined(tables, "", |table| {
-            table.statement(Condition::Demoting) + ";\n"
-        });
-        let batch = format!("BEGIN SCHEMA BATCH\n{statements}APPLY BATCH");
-        let result = schema::execute(self.cluster, &batch).await?;
-        result.map_err(|why| Fault::Permanent(self.cluster.blame(&why)))
+        for batch in demotions(tables) {
+            let result = schema::execute(self.cluster, &batch).await?;
+            result.map_err(|why| Fault::Permanent(self.cluster.blame(&why)))?;
+        }
+        Ok(())
     }
 
     /// Runs a statement on `messina_standby` once.
@@ -343,4 +342,28 @@ impl<'a> Standby<'a> {
 pub(super) fn shown_time(micros: i64) -> String {
     let time = jiff::Timestamp::from_microsecond(micros);
     time.map_or_else(|_| micros.to_string(), |time| format!("{time:.3}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn more_tables_than_a_schema_batch_takes_are_all_demoted() {
+        let table = StandbyTable {
+            id: Uuid::nil(),
+            keyspace: "k".to_owned(),
+            name: "t".to_owned(),
+            phase: Phase::Following,
+            follower: Uuid::nil(),
+            source: String::new(),
+            source_table: Uuid::nil(),
+            is_read_only: true,
+            whole_until: None,
+            cause: None,
+        };
+        let batches = demotions(&vec![table; 1_001]);
+        let counts = batches.iter().map(|batch| batch.matches("ALTER").count());
+        assert_eq!(Vec::from_iter(counts), [256, 256, 256, 233]);
+    }
 }

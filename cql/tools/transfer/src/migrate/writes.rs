@@ -13,7 +13,7 @@ use super::guesses::{KEY_ONLY_TIME, marker};
 use super::pieces::{self, STATEMENT_BYTES, stored_bytes};
 use crate::error::Error;
 use crate::request::{push_unset, push_value};
-use crate::source::{Cell, Row, Source, assembled, bigint, fields, key_condition};
+use crate::source::{Cell, Marker, Row, Source, assembled, bigint, fields, key_condition};
 use crate::table::{Column, Kind, is_list, joined};
 
 /// A write that is younger than this may still be on its way to one of the clusters.
@@ -219,8 +219,7 @@ impl<'a> Writes<'a> {
                 }
             }
         }
-        let marker = marker(&row.cells).map_or((KEY_ONLY_TIME, None), &lifetime);
-        let marker = (!row.is_static).then_some((0, marker));
+        let marker = marker_lifetime(row, &lifetime).map(|marker| (0, marker));
         let mut groups = BTreeMap::from_iter(marker.map(|marker| (marker, BTreeMap::new())));
         // Small values go first, since a write that changes an index or the key of a view must fit a transaction.
         columns.sort_unstable_by_key(|(bytes, ..)| *bytes);
@@ -392,6 +391,22 @@ impl<'a> Writes<'a> {
             row.push_key(&mut out);
             writes.push((add, out));
         }
+    }
+}
+
+/// `None` if the row gets no marker.
+fn marker_lifetime(row: &Row, lifetime: &impl Fn(&Cell) -> Lifetime) -> Option<Lifetime> {
+    match row.marker {
+        _ if row.is_static => None,
+        Marker::Absent => None,
+        Marker::Unknown => Some(marker(&row.cells).map_or((KEY_ONLY_TIME, None), lifetime)),
+        Marker::Live(time, ttl) => Some(lifetime(&Cell {
+            column: 0,
+            path: Vec::new(),
+            value: Vec::new(),
+            time: Some(time),
+            ttl,
+        })),
     }
 }
 

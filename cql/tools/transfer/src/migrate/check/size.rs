@@ -137,7 +137,8 @@ fn check_lifetimes(source: &Source<'_>, sample: &Sample, report: &mut Report) {
         let subject = format!("{name}: {}{basis}", guess.describe(count));
         report.add(Level::Differs, text, subject);
     }
-    if sample.is_partial && sample.guesses.rows() == 0 && !source.table.has_counters() {
+    let may_guess = !source.has_markers && !source.table.has_counters();
+    if sample.is_partial && sample.guesses.rows() == 0 && may_guess {
         let text = "Outside their samples, these tables can have rows whose TTL the copy must guess. It prints their number.";
         report.add(Level::NotChecked, text, name);
     }

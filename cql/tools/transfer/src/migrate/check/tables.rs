@@ -14,8 +14,9 @@ use crate::table::{Column, Table, is_list};
 pub(super) async fn check<'a>(scope: &Scope<'a>, report: &mut Report) -> Vec<Source<'a>> {
     let (from, mut sources) = (scope.from.cluster, Vec::new());
     let opened = stream::iter(scope.tables).map(async |(keyspace, name)| {
-        let source =
-            async { Source::new(from, Table::load(&from.session, keyspace, name).await?).await };
+        let source = async {
+            Source::with_markers(from, Table::load(&from.session, keyspace, name).await?).await
+        };
         (quote_table(keyspace, name), source.await)
     });
     for (name, source) in opened.buffered(scope.jobs).collect::<Vec<_>>().await {

@@ -22,6 +22,7 @@ use crate::feed::Feed;
 use crate::feed::change::{Operation, Page};
 use crate::migrate::constraints::Afterwards;
 use crate::migrate::rows::{self, SETTLING};
+use crate::migrate::rules::Rules;
 use crate::migrate::schema;
 use crate::migrate::standby::Phase;
 use crate::migrate::standby::lease::Lease;
@@ -256,6 +257,7 @@ impl<'a> Follower<'a> {
         // The times that the feed must reach before the copy goes on, before the rows are exact, and before it ends.
         let (mut goal, mut exact, mut end) = (None, None, None);
         let mut may_copy = self.turn.is_some();
+        let mut may_lack_rules = context.standby.is_none();
         loop {
             if may_copy && !pair.is_copied() {
                 self.note_writing(true);
@@ -268,6 +270,11 @@ impl<'a> Follower<'a> {
             let is_exact = is_copied && pair.phase() != Some(Phase::Copying);
             if is_copied {
                 self.turn = None;
+            }
+            if is_copied && std::mem::take(&mut may_lack_rules) {
+                let _altering = context.altering.lock().await;
+                // What the target refuses stays in the state file, and counts when the command ends.
+                Box::pin(context.constraints.resume_rules(&pair.quoted)).await?;
             }
             if !is_copied && goal.is_none() {
                 goal = Some(feed.now().await?);
@@ -323,8 +330,14 @@ impl<'a> Follower<'a> {
                 let exact = Source::exact(context.from, attempt.from.table.clone()).await?;
                 snapshot::copy(table, &exact, slice).await?;
             } else {
+                let (sides, mut rules) = ([attempt.from, attempt.to], None);
+                // A standby exempts its follower from them.
+                if context.standby.is_none() {
+                    let _altering = context.altering.lock().await;
+                    rules = Some(Box::pin(Rules::for_copy(sides, context.constraints)).await?);
+                }
                 let (state, jobs) = (context.state(), context.settings.jobs);
-                rows::copy(attempt.from, attempt.to, state, jobs, Some(slice)).await?;
+                rows::copy(sides, state, jobs, Some(slice), rules.as_ref()).await?;
             }
             has_ended.notify_one();
             Ok::<_, Fault>(())

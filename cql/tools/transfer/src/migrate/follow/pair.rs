@@ -116,7 +116,7 @@ impl<'a> Pair<'a> {
     }
 
     pub(super) async fn source(&self) -> Result<Source<'a>, Error> {
-        let source = Source::new(self.context.from, self.definition.table.clone());
+        let source = Source::with_markers(self.context.from, self.definition.table.clone());
         Ok(source.await?.read_only())
     }
 

@@ -1,6 +1,7 @@
 //! Applies changes to a strongly consistent target, where the last write wins whatever its time on the source.
 //!
 //! Each changed row is read from the source and written whole. A row that changes after that is in a later page.
+//! A large row may exceed what one write can have, so it gets only the columns that differ, in several requests.
 //! No write is retried here, since a first attempt that arrives late would undo what follows it.
 
 use std::collections::HashMap;
@@ -12,15 +13,19 @@ use super::ranges;
 use crate::error::Error;
 use crate::fault::Fault;
 use crate::feed::change::{Change, Operation};
+use crate::migrate::guesses::marker;
+use crate::migrate::pieces::{self, STATEMENT_BYTES, stored_bytes};
 use crate::migrate::rows::DUPLICATE;
 use crate::migrate::statements::{REQUESTS, Statements, Write};
 use crate::migrate::writes::Writes;
 use crate::request::{Retry, bound_key, push_unset, push_value};
-use crate::source::{Row, Source, key_condition};
+use crate::source::{Cell, Marker, Row, Source, key_condition};
 use crate::table::{Column, Kind, joined};
 
 /// Only a row with more different TTLs than this takes several requests.
 const ROW_STATEMENTS: usize = 1_000;
+/// Seconds by which the TTLs of a cell and of its copy can differ through rounding and the time between their reads.
+const TTL_SLACK: u32 = 5;
 
 /// The key of a row, with the rest of its own TTL if an `INSERT` has told it.
 type Changed = (Vec<Vec<u8>>, Option<i32>);
@@ -41,6 +46,14 @@ fn is_written(result: Result<(), Fault>) -> Result<bool, Fault> {
         Err(Fault::Permanent(error)) if error.0.contains(DUPLICATE) => Ok(false),
         result => result.map(|()| true),
     }
+}
+
+fn is_same(ours: &[Cell], theirs: &[Cell]) -> bool {
+    let is_same_cell = |(a, b): (&Cell, &Cell)| {
+        (&a.path, &a.value, a.ttl == 0) == (&b.path, &b.value, b.ttl == 0)
+            && a.ttl.abs_diff(b.ttl) <= TTL_SLACK
+    };
+    ours.len() == theirs.len() && ours.iter().zip(theirs).all(is_same_cell)
 }
 
 impl<'a> Replace<'a> {
@@ -139,7 +152,10 @@ impl<'a> Replace<'a> {
     }
 
     async fn write(&self, row: &Row, ttl: Option<i32>) -> Result<(), Fault> {
-        let mut writes = Vec::from_iter(self.clearing(row));
+        if row.cells.iter().map(stored_bytes).sum::<usize>() > STATEMENT_BYTES {
+            return Box::pin(self.write_large(row)).await;
+        }
+        let mut writes = Vec::from_iter(self.clearing(row, &[]));
         if let Some(ttl) = ttl.filter(|_| row.cells.is_empty()) {
             let (table, mut values) = (&self.to.table, bound_key(&row.key));
             let names = joined(
@@ -158,10 +174,7 @@ impl<'a> Replace<'a> {
                 values,
             ));
         } else if !row.cells.is_empty() || !row.is_static {
-            let cells = self.writes.of(row, None).into_iter();
-            writes.extend(
-                cells.map(|(statement, values)| (statement.get_statement().into(), values)),
-            );
+            writes.extend(self.cells(row));
         }
         for batch in writes.chunks(ROW_STATEMENTS) {
             self.statements.send(batch, Retry(1)).await?;
@@ -169,8 +182,36 @@ impl<'a> Replace<'a> {
         Ok(())
     }
 
-    /// Deletes the cells that a row lacks, and all elements but those which the same batch adds.
-    fn clearing(&self, row: &Row) -> Option<Write<'_>> {
+    async fn write_large(&self, row: &Row) -> Result<(), Fault> {
+        let mut kept = Vec::new();
+        if let Some(old) = self.to.find(row).await? {
+            let columns = 0..self.to.table.columns.len();
+            kept.extend(columns.filter(|at| is_same(row.cells_of(*at), old.cells_of(*at))));
+        }
+        let mut changed = row.clone();
+        changed.cells.retain(|cell| !kept.contains(&cell.column));
+        // The guess needs all cells. This target takes no write time.
+        if let Some(oldest) = marker(&row.cells).filter(|_| row.marker == Marker::Unknown) {
+            changed.marker = Marker::Live(0, oldest.ttl);
+        }
+        let mut writes = Vec::from_iter(self.clearing(row, &kept));
+        writes.extend(self.cells(&changed));
+        for request in pieces::requests(&writes) {
+            self.statements.send(request, Retry(1)).await?;
+        }
+        Ok(())
+    }
+
+    fn cells(&self, row: &Row) -> Vec<Write<'_>> {
+        let writes = self.writes.of(row, None).into_iter();
+        writes
+            .map(|(statement, values)| (statement.get_statement().into(), values))
+            .collect()
+    }
+
+    /// Deletes the cells that a row lacks, and all elements but those which are added with it or later.
+    /// The columns with the indexes `kept` stay as they are.
+    fn clearing(&self, row: &Row, kept: &[usize]) -> Option<Write<'_>> {
         let table = &self.to.table;
         let columns = || {
             table.of_kind(if row.is_static {
@@ -181,7 +222,7 @@ impl<'a> Replace<'a> {
         };
         let (mut values, mut is_needed) = (Vec::new(), false);
         for (at, column) in columns() {
-            if column.is_multi_cell || row.cells_of(at).is_empty() {
+            if !kept.contains(&at) && (column.is_multi_cell || row.cells_of(at).is_empty()) {
                 push_value(None, &mut values);
                 is_needed = true;
             } else {

@@ -126,7 +126,7 @@ impl<'a> Replay<'a> {
                 .equalize_lists(ours.as_ref().unwrap_or(&row), theirs)
                 .await?;
         }
-        // The copy has inserted each row, but one that the source has only updated ends with its last cell.
+        // A copy that had to guess has inserted each row, but one that the source has only updated ends with its last cell.
         if check.emptied_at.is_some()
             && ours.is_none()
             && theirs.is_some_and(|row| row.cells.is_empty())

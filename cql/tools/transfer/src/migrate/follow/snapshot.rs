@@ -36,7 +36,7 @@ fn value(column: &Column, cells: &[source::Cell]) -> Vec<u8> {
 /// The changes that give an empty table this row: one for each TTL, and more if it is large.
 fn changes(table: &Table, row: Row) -> Vec<Change> {
     let mut by_ttl: BTreeMap<i32, Vec<source::Cell>> = BTreeMap::new();
-    let marker_ttl = row.marker.map(|(_, ttl)| ttl);
+    let marker_ttl = row.marker.live().map(|(_, ttl)| ttl);
     by_ttl.extend(marker_ttl.map(|ttl| (ttl, Vec::new())));
     for cell in row.cells {
         by_ttl.entry(cell.ttl).or_default().push(cell);

@@ -220,7 +220,7 @@ async fn is_restored(
             .cells
             .iter()
             .filter_map(|cell| cell.time)
-            .chain(row.marker.map(|(time, _)| time));
+            .chain(row.marker.live().map(|(time, _)| time));
         times.any(|time| Some(time) <= dropped_after)
     };
     while let Some(page) = rows.read().await? {
