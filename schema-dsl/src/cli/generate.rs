@@ -13,6 +13,9 @@ use crate::diagnostic::has_errors;
 use crate::generate::{HEADER, Language, Target, generate};
 use crate::source::Sources;
 
+/// The header may follow a line that must be the first, such as `<?php`.
+const HEADER_LINES: usize = 2;
+
 /// The command with its options.
 pub(super) fn with_options(command: Command) -> Command {
     let option =
@@ -126,13 +129,15 @@ fn update(path: &Path, code: &str, only_check: bool) -> io::Result<State> {
     if present == code {
         return Ok(State::Current);
     }
-    if code.contains(HEADER) && !present.is_empty() && !present.contains(HEADER) {
-        return Err(io::Error::other(
-            "it is not generated code; choose another --output, or delete the file",
-        ));
-    }
     if only_check {
         return Ok(State::Stale);
+    }
+    // A handwritten file may quote the header further down.
+    let mut beginning = present.lines().take(HEADER_LINES);
+    if !present.is_empty() && !beginning.any(|line| line.contains(HEADER)) {
+        return Err(io::Error::other(
+            "it is not generated code, which begins with a header; choose another --output, or delete the file",
+        ));
     }
     if let Some(folder) = path.parent() {
         fs::create_dir_all(folder)?;

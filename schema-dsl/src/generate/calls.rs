@@ -9,7 +9,7 @@ use crate::model::{
 };
 use crate::names::{cql, qualified};
 use crate::source::Span;
-use crate::statements::{Kind, Planner, Rows, Typed};
+use crate::statements::{Kind, Planner, Rows, Typed, can_be_masked_as_null};
 
 /// The enum of that column of a feed. No enum of the files can have this name.
 pub(super) const OPERATION: &str = "cdc$operation";
@@ -259,7 +259,11 @@ impl<'a> TableCalls<'a> {
     }
 
     fn get(&self) -> Call {
-        let columns = Vec::from_iter(self.columns().map(Member::of));
+        let columns = Vec::from_iter(self.columns().map(|column| {
+            let mut member = Member::of(column);
+            member.is_nullable |= can_be_masked_as_null(column);
+            member
+        }));
         let head = format!("SELECT {}", listed(&columns));
         let doc = match self.table.doc.as_str() {
             "" => format!("A row of `{}`.", self.table.full_name()),
@@ -283,9 +287,10 @@ impl<'a> TableCalls<'a> {
         let parameters = Vec::from_iter(self.columns().map(|column| {
             let mut member = Member::of(column);
             let is_required = column.constraints.contains(&Constraint::NOT_NULL);
-            member.is_nullable &= !is_required;
             member.may_be_unset = !is_required
                 && (member.is_nullable || column.ty.is_multi_cell() || column.role == Role::Static);
+            // Null satisfies no constraint.
+            member.is_nullable &= column.constraints.is_empty();
             member
         }));
         let (names, markers) = (listed(&parameters), vec!["?"; parameters.len()].join(", "));

@@ -1,7 +1,7 @@
 //! What a change of the files does to the statements of their older version, which applications still run.
 
 use super::planner::Planner;
-use super::typed::{Column, Kind, Typed};
+use super::typed::{Column, Kind, Rows, Typed};
 use super::types;
 use crate::breaking::Category;
 use crate::codes;
@@ -83,7 +83,10 @@ fn difference((old, before): (&Model, &Typed), (new, after): (&Model, &Typed)) -
     let others = [
         (after.scans && !before.scans, "begins to scan its table"),
         (after.filters && !before.filters, "begins to filter"),
-        (after.rows != before.rows, "returns another number of rows"),
+        (
+            after.rows == Rows::Many && before.rows != Rows::Many,
+            "can return several rows",
+        ),
     ];
     let other = others.into_iter().find(|(is_true, _)| *is_true);
     (parameter.or(column)).or(other.map(|(_, how)| how.to_owned()))

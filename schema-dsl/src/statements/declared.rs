@@ -114,10 +114,9 @@ fn misplaced(
     uses.into_iter().find_map(|(marker, at)| {
         let (what, help) = match &at.null {
             Null::Refused if parameter.is_nullable => ("null", "remove its `?`".to_owned()),
-            Null::Undeclared(column) if parameter.is_nullable => (
-                "null",
-                format!("remove its `?`, or add one to the column `{column}`"),
-            ),
+            Null::Undeclared(owner) if parameter.is_nullable => {
+                ("null", format!("remove its `?`, or add one to {owner}"))
+            }
             Null::Refused | Null::Undeclared(_) | Null::Taken | Null::Declared => {
                 let is_wrong = parameter.may_be_unset && !at.takes_unset;
                 let help = "remove its `@unset`, which is for written values, limits and USING";

@@ -1,22 +1,22 @@
 //! One walk over a statement, which finds what each bind marker stands for, and what the writes do.
 
 use cql_syntax::{
-    Assignment, AssignmentOp, BatchStatement, BatchStatementKind, Condition, ConditionKind, Delete,
-    Expr, ExprKind, InValues, Insert, InsertSource, Left, Name, OrderBy, QualifiedName, Relation,
-    Select, Selectors, Statement, StatementKind, Target, Test, Transaction, TransactionSelect,
-    TransactionTest, Update, Using,
+    Assignment, AssignmentOp, BatchStatement, BatchStatementKind, ComparisonOperator, Condition,
+    ConditionKind, Delete, Expr, ExprKind, InValues, Insert, InsertSource, Left, Name, OrderBy,
+    QualifiedName, Relation, Select, Selectors, Statement, StatementKind, Target, Test,
+    Transaction, TransactionSelect, TransactionTest, Update, Using,
 };
 
 use super::catalog::Scope;
 use super::types;
-use crate::model::{Form, Type};
+use crate::model::{Field, Form, Type};
 
 /// Whether a place takes null.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) enum Null {
     /// The server refuses it.
     Refused,
-    /// It would be stored in this column, which has no `?`.
+    /// It would be stored in the column or field of this description, which has no `?`.
     Undeclared(String),
     /// The server takes it.
     #[default]
@@ -193,8 +193,10 @@ impl<'a> Walk<'a> {
         let ty = self.target(&assignment.target, scope);
         let place = match (assignment.op, &assignment.target) {
             (AssignmentOp::Set, Target::Column(column)) => written(column, scope),
-            (AssignmentOp::Set, Target::Element { .. } | Target::Field { .. }) => {
-                Place::new(ty, Null::Taken).or_unset()
+            (AssignmentOp::Set, Target::Element { .. }) => Place::new(ty, Null::Taken).or_unset(),
+            (AssignmentOp::Set, Target::Field { field, .. }) => {
+                let whole = scope.column_type(assignment.target.column().as_str());
+                in_field(types::declared_field(scope.model, whole, field.as_str())).or_unset()
             }
             (op @ (AssignmentOp::Add | AssignmentOp::Subtract | AssignmentOp::Prepend), _) => {
                 let is_collection = ty.is_some_and(Type::is_multi_cell);
@@ -273,6 +275,11 @@ impl<'a> Walk<'a> {
                 Test::Like(value) | Test::Matches(value) => (vec![value], None),
                 Test::IsNull | Test::IsNotNull => continue,
             };
+            let null = if takes_null(test) {
+                null
+            } else {
+                &Null::Refused
+            };
             for value in values {
                 self.value(value, Place::new(ty, null.clone()), scope);
             }
@@ -337,25 +344,23 @@ impl<'a> Walk<'a> {
             }
             ExprKind::Udt(fields) => {
                 for (name, value) in fields {
-                    self.operands([value], types::field(scope.model, ty, name.as_str()), scope);
+                    let field = types::declared_field(scope.model, ty, name.as_str());
+                    self.value(value, in_field(field), scope);
                 }
             }
             ExprKind::Tuple(items) => {
-                let parts = match ty {
-                    Some(Type::Record(name)) => {
-                        let fields = scope
-                            .model
-                            .tuple(name)
-                            .into_iter()
-                            .flat_map(|one| &one.fields);
-                        Vec::from_iter(fields.map(|field| &field.ty))
-                    }
-                    Some(Type::Tuple(_)) | None => parts,
-                    // Parentheses around one value.
-                    Some(own) => vec![own],
-                };
                 for (index, item) in items.iter().enumerate() {
-                    self.operands([item], parts.get(index).copied(), scope);
+                    let own = match ty {
+                        Some(Type::Record(name)) => in_field(
+                            (scope.model.tuple(name)).and_then(|one| one.fields.get(index)),
+                        ),
+                        Some(Type::Tuple(_)) | None => {
+                            Place::new(parts.get(index).copied(), Null::Taken)
+                        }
+                        // Parentheses around one value.
+                        Some(_) => Place::new(ty, place.null.clone()),
+                    };
+                    self.value(item, own, scope);
                 }
             }
             ExprKind::Call { arguments, .. } => {
@@ -394,14 +399,38 @@ fn written(name: &Name, scope: Scope<'_>) -> Place {
     if column.role.is_key() {
         return Place::new(Some(&column.ty), Null::Refused);
     }
-    let null = if column.optional {
+    // Null satisfies no constraint.
+    let null = if !column.constraints.is_empty() {
+        Null::Refused
+    } else if column.optional {
         Null::Declared
     } else if column.ty.is_multi_cell() {
         Null::Taken
     } else {
-        Null::Undeclared(column.name.clone())
+        Null::Undeclared(format!("the column `{}`", column.name))
     };
     Place::new(Some(&column.ty), null).or_unset()
+}
+
+/// The place of the value of a field. A null collection reads as an empty one.
+fn in_field(field: Option<&Field>) -> Place {
+    let Some(field) = field else {
+        return Place::default();
+    };
+    let null =
+        if field.optional || matches!(field.ty, Type::List(..) | Type::Set(..) | Type::Map(..)) {
+            Null::Taken
+        } else {
+            Null::Undeclared(format!("the field `{}`", field.name))
+        };
+    Place::new(Some(&field.ty), null)
+}
+
+/// Can a condition make this test with null?
+fn takes_null(test: &Test) -> bool {
+    matches!(test, Test::In(_))
+        || matches!(test, Test::Compare(operator, _)
+            if matches!(operator.node, ComparisonOperator::Equal | ComparisonOperator::NotEqual))
 }
 
 /// The columns on the left side of a relation.

@@ -79,7 +79,8 @@ impl<'m> Planner<'m> {
                 binds: Vec::new(),
                 is_idempotent: is_idempotent(&prepared, shape.kind, &walk, scope),
                 scans: matches!(&prepared.kind, PreparedKind::Read(plan) if scans(plan)),
-                filters: self.needs_filtering(&statement, keyspace),
+                filters: self.needs_filtering(&statement, keyspace)
+                    || matches!(&prepared.kind, PreparedKind::Read(plan) if filters_without_index(plan)),
                 columns: shape.columns,
                 rows: shape.rows,
                 kind: shape.kind,
@@ -245,6 +246,12 @@ fn scans(plan: &ReadPlan) -> bool {
     let summary = PlanSummary::of_read(plan);
     summary.is_full_scan
         || (summary.lines.iter()).any(|line| line == "partitions: token range (scan)")
+}
+
+/// An index lets a server accept such a read without `ALLOW FILTERING`, even where it cannot use that index.
+fn filters_without_index(plan: &ReadPlan) -> bool {
+    let summary = PlanSummary::of_read(plan);
+    summary.is_filtered && !summary.lines.iter().any(|line| line.starts_with("index: "))
 }
 
 fn is_idempotent(prepared: &Prepared, kind: Kind, walk: &Walk<'_>, scope: Scope<'_>) -> bool {

@@ -11,7 +11,7 @@ use super::catalog::Scope;
 use super::markers::{Walk, columns_of};
 use super::typed::{Column, Kind, Rows};
 use super::types;
-use crate::model::{Native, Type};
+use crate::model::{self, Native, Type};
 
 pub(super) struct Shape {
     pub(super) columns: Vec<Column>,
@@ -96,14 +96,22 @@ fn is_null_in_row(name: &str, select: &Select, scope: Scope<'_>) -> bool {
     let (Some(table), Some(declared)) = (scope.planned(), scope.column(name)) else {
         return true;
     };
+    let (for_null, for_value): (Vec<_>, Vec<_>) =
+        (select.relations.iter()).partition(|one| matches!(one.test, Test::IsNull));
+    let is_asked_null = for_null
+        .iter()
+        .any(|one| matches!(&one.left, Left::Column(own) if own.as_str() == name));
+    if can_be_masked_as_null(declared) || (is_asked_null && !declared.ty.is_multi_cell()) {
+        return true;
+    }
     let is_of_row = |name: &str| {
         matches!(
             kind_of(table, name),
             Some(ColumnKind::Clustering | ColumnKind::Regular)
         )
     };
-    // A partition with nothing but static cells is returned as a row, unless the relations test rows.
-    let mut restricted = (select.relations.iter()).flat_map(|one| columns_of(&one.left));
+    // A partition with nothing but static cells is returned as a row, unless a relation needs a value of a row.
+    let mut restricted = for_value.iter().flat_map(|one| columns_of(&one.left));
     if table.has_static() && is_of_row(name) && !restricted.any(|one| is_of_row(one.as_str())) {
         return true;
     }
@@ -115,6 +123,21 @@ fn is_null_in_row(name: &str, select: &Select, scope: Scope<'_>) -> bool {
     let may_lack_cells = declared.ty == Type::Native(Native::Counter)
         || (matches!(declared.ty, Type::User { .. }) && declared.ty.is_multi_cell());
     !is_key && (declared.optional || may_lack_cells)
+}
+
+/// Can a role without `UNMASK` read null in place of a value? That of an unfrozen collection only makes it empty.
+pub fn can_be_masked_as_null(column: &model::Column) -> bool {
+    let mask = column.mask.as_ref().filter(|_| !column.ty.is_multi_cell());
+    mask.is_some_and(|mask| {
+        let has_null = mask
+            .arguments
+            .iter()
+            .any(|one| one.eq_ignore_ascii_case("null"));
+        // A user-defined function may return anything.
+        mask.keyspace.is_some()
+            || mask.function == "mask_null"
+            || (mask.function == "mask_replace" && has_null)
+    })
 }
 
 fn names_one_row(select: &Select, scope: Scope<'_>) -> bool {

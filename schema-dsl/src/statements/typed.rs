@@ -25,7 +25,7 @@ pub struct Typed {
     pub is_idempotent: bool,
     /// Does neither a partition key nor an index narrow it?
     pub scans: bool,
-    /// Does it need `ALLOW FILTERING`?
+    /// Does it need `ALLOW FILTERING`, or test rows that no index has found?
     pub filters: bool,
 }
 

@@ -2,7 +2,7 @@
 
 use cql_types::CqlType;
 
-use crate::model::{Form, Model, Native, Type};
+use crate::model::{Field, Form, Model, Native, Type};
 use crate::names;
 
 /// `hint` is the type that the files have in that place. It counts as far as it has the shape of `ty`.
@@ -81,11 +81,20 @@ pub(super) fn element(ty: Option<&Type>) -> (Option<&Type>, Option<&Type>) {
 
 /// The type of `value.name`.
 pub(super) fn field<'m>(model: &'m Model, ty: Option<&Type>, field: &str) -> Option<&'m Type> {
+    Some(&declared_field(model, ty, field)?.ty)
+}
+
+/// The declaration of `value.name`.
+pub(super) fn declared_field<'m>(
+    model: &'m Model,
+    ty: Option<&Type>,
+    field: &str,
+) -> Option<&'m Field> {
     let Type::User { keyspace, name, .. } = ty? else {
         return None;
     };
     let fields = &model.user_type(keyspace, name)?.fields;
-    Some(&fields.iter().find(|one| one.name == field)?.ty)
+    fields.iter().find(|one| one.name == field)
 }
 
 /// As the files write it, but without `frozen`, which makes no difference to a caller.

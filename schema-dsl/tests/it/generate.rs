@@ -7,6 +7,7 @@ use std::path::PathBuf;
 
 use rstest::rstest;
 use schema_dsl::cli::{Outcome, run};
+use schema_dsl::generate::HEADER;
 use tempfile::TempDir;
 
 const TABLE: &str = "table k.t {\npartition id int\n}";
@@ -91,18 +92,30 @@ fn check_fails_on_stale_output_and_writes_nothing() {
     expect(project.generate(check), Outcome::Fine, "is up to date");
 }
 
-#[test]
-fn a_handwritten_file_is_not_replaced() {
+#[rstest]
+fn a_handwritten_file_is_not_replaced(#[values("-l python", "--templates @")] language: &str) {
     let project = Project::new(TABLE);
-    fs::write(project.path("main.py"), "print()").unwrap();
+    expect(project.render("no header"), Outcome::Fine, "no header");
+    let text = format!("import sys\n\nprint({HEADER:?} in sys.stdin.read())");
+    fs::write(project.path("main.py"), &text).unwrap();
     expect(
-        project.generate("-l python -o @/main.py"),
+        project.generate(&format!("{language} -o @/main.py")),
         Outcome::Impossible,
         "not generated code",
     );
+    assert_eq!(fs::read_to_string(project.path("main.py")).unwrap(), text);
+}
+
+#[test]
+fn constraints_and_masks_decide_what_can_be_null() {
+    let project = Project::new(
+        "table k.t {\npartition id int\ncolumn age int? @check(\"age > 0\")\ncolumn pin int @mask_null\n}",
+    );
+    let template = "{% for one in statements[0].row.fields + statements[1].parameters %}\
+        {{ one.name }}{{ '?' if one.nullable else '' }}{{ '!' if one.unsettable | default(false) else '' }};{% endfor %}";
     assert_eq!(
-        fs::read_to_string(project.path("main.py")).unwrap(),
-        "print()"
+        project.render(template),
+        (Outcome::Fine, "id;age?;pin?;id;age!;pin;".to_owned())
     );
 }
 

@@ -15,4 +15,5 @@ mod import;
 mod lsp;
 mod plan;
 mod random;
+mod statements;
 mod tutorial;
