@@ -263,8 +263,9 @@ pub(super) fn with_positions(
         .at(STANDBY_POSITIONS)
         .help("it goes with the last followed table of its keyspace, as by `messina promote`"));
     }
-    let followed = tables().find(|table| table.is_followed());
-    let Some(keyspace) = followed.and_then(|table| delta.schema.keyspace(&table.keyspace)) else {
+    // A loss of rows stops a table without a statement, so the positions may have outlasted the last followed one.
+    let standby = tables().find(|table| table.standby().is_some());
+    let Some(keyspace) = standby.and_then(|table| delta.schema.keyspace(&table.keyspace)) else {
         return Ok(delta);
     };
     let mut next = Transaction {

@@ -11,7 +11,7 @@ use crate::view_builds::ViewRebuild;
 /// Has the follower copy a followed table again, or stops a writable one, because it may have lost rows.
 /// `at` is the time of its new `version`.
 ///
-/// No write is fenced off: the writers stay the same, and the end of the copy empties the views.
+/// A copy fences no write off: the writers stay the same, and its end empties the views.
 pub fn standby_loss_rows(table: &Table, version: Uuid, at: WriteTime) -> Change<Group0> {
     let key = standbys::Key {
         table_id: table.id.0,
@@ -25,6 +25,8 @@ pub fn standby_loss_rows(table: &Table, version: Uuid, at: WriteTime) -> Change<
     if table.standby().is_some_and(Standby::notes_others) {
         rows.add(standbys::set_state(&key, StandbyState::Stopped.name(), at));
         rows.add(standbys::set_since(&key, at.0, at));
+        // Its position is still open, and other writers note nothing from now on.
+        rows.add(standbys::set_fenced_at(&key, at.0, at));
     } else {
         rows.add(standbys::set_state(&key, StandbyState::Copying.name(), at));
         rows.add(standbys::set_since(&key, at.0, at));

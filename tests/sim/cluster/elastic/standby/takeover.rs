@@ -12,8 +12,8 @@ use super::super::injected_bugs::unbalanced;
 use super::super::strong_loss::restart_without_logs;
 use super::super::{Cluster, SECOND, TABLE, until};
 use super::{
-    FOLLOWER, INSERT, SHUT_OUT, STRONG, SUCCESSOR, is_refused, read_only, session, set_standby,
-    standby, writable,
+    FOLLOWER, INSERT, SHUT_OUT, STRONG, SUCCESSOR, has_positions, is_refused, read_only, session,
+    set_standby, standby, writable,
 };
 use crate::machine::run;
 
@@ -132,5 +132,29 @@ fn a_loss_of_positions_has_all_followed_tables_of_the_keyspace_copied_again() {
                 assert!(!member.state().schema.table("k", "u").unwrap().is_followed());
             }
         }
+    });
+}
+
+#[test]
+fn a_loss_stops_and_fences_a_writable_table_whose_promotion_drops_the_positions() {
+    run(1, async {
+        let mut cluster = unbalanced(InjectedBugs::NONE, 3, 3, TABLE).await;
+        let position =
+            format!("UPDATE k.messina_standby SET progress = '' WHERE table_id = {FOLLOWER}");
+        for statement in [writable("t"), position] {
+            cluster.node(1).run(Quorum, &statement).await;
+        }
+        restart_without_logs(&mut cluster, &[2, 3]).await;
+        sleep(20 * SECOND).await;
+        cluster.settle(3).await;
+        let member = cluster.node(1);
+        let lost = standby(member);
+        assert_eq!(lost.state, StandbyState::Stopped);
+        assert_eq!(lost.fenced_at, lost.since);
+        member.run(Quorum, INSERT).await;
+
+        let promotion = "ALTER TABLE k.t WITH standby = {'state': 'promoted'}";
+        member.run(One, promotion).await;
+        assert!(!has_positions(member));
     });
 }
