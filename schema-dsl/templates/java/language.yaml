@@ -44,12 +44,12 @@ types:
   decimal: {code: BigDecimal}
   float: {code: Float, primitive: float}
   double: {code: Double, primitive: double}
-  blob: {code: ByteBuffer}
+  blob: {code: ByteBuffer, codec: Wire.BLOB}
   boolean: {code: Boolean, primitive: boolean}
   uuid: &uuid {code: UUID}
   timeuuid: *uuid
   inet: {code: InetAddress, codec: Wire.INET}
-  date: {code: LocalDate}
+  date: {code: LocalDate, codec: Wire.DATE}
   time: {code: LocalTime}
   timestamp: {code: Instant}
   duration: {code: CqlDuration}

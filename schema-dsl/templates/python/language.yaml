@@ -41,7 +41,7 @@ types:
   date: {code: datetime.date, read: _date($)}
   # Nanoseconds since midnight, because `datetime.time` has only microseconds.
   time: {code: int, read: $.nanosecond_time}
-  timestamp: {code: datetime.datetime, read: _timestamp($)}
+  timestamp: {code: datetime.datetime, read: _timestamp($), write: _whole_milliseconds($)}
   duration: {code: Duration, read: "Duration($.months, $.days, $.nanoseconds)"}
   list: &list
     code: "list[{{ arguments[0].code }}]"

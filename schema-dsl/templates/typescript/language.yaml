@@ -16,16 +16,16 @@ types:
   default:
     read: $
     write: $
-  ascii: &text {code: string}
-  text: *text
-  tinyint: &number {code: number}
-  smallint: *number
-  int: *number
-  float: *number
-  double: *number
-  bigint: &bigint {code: bigint}
+  ascii: {code: string, write: validAscii($)}
+  text: {code: string}
+  tinyint: &integer {code: number, write: validInteger($)}
+  smallint: *integer
+  int: *integer
+  float: &float {code: number}
+  double: *float
+  bigint: &bigint {code: bigint, write: validBigint($)}
   counter: *bigint
-  varint: *bigint
+  varint: {code: bigint}
   blob: {code: Buffer}
   boolean: {code: boolean}
   decimal: {code: types.BigDecimal}

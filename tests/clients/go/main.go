@@ -77,6 +77,12 @@ func natives(q *types.Queries) {
 	expectError(q.InsertNatives(ctx, types.InsertNativesParams(row)), "1969-7-32 is not a CQL date")
 }
 
+func emptyNumber(session *gocql.Session) {
+	check(session.Query("INSERT INTO types.options (id, number) VALUES (8, blobAsVarint(0x))").Exec())
+	_, err := types.New(session).GetOptions(ctx, 8)
+	expectError(err, "number: it has 0 bytes")
+}
+
 func composites(q *types.Queries) {
 	expect(must(q.GetComposites(ctx, 1)), &types.CompositesRow{
 		Id: 1, AList: []int32{2, 1, 2}, ASet: []string{"a", "b"},
@@ -237,6 +243,7 @@ func main() {
 	for _, test := range []func(*types.Queries){natives, composites, copies, nullAndUnset, conditions} {
 		test(types.New(session))
 	}
+	emptyNumber(session)
 	pagesAndIdempotence(session)
 	hostileNames(names.New(session))
 	if os.Args[3] == "messina" {

@@ -149,6 +149,12 @@ final class Main {
         CqlVector.newInstance(List.of(new Corners.Tuple2<>((byte) -1, List.of(LocalTime.NOON)))));
     q.insertKeys(1, more -> more.lists(keys.lists()).byList(keys.byList()).pair(keys.pair()).mixed(keys.mixed()));
     expect(q.getKeys(1), Optional.of(keys));
+    var never = new Corners.Tuple2<>(LocalDate.MAX, keys.pair().v1());
+    expectError(() -> q.insertKeys(1, more -> more.pair(never)), "is not a CQL date");
+    byte[] bytes = {1, 2, 3};
+    var parts = CqlVector.newInstance(List.of(ByteBuffer.wrap(bytes, 0, 1), ByteBuffer.wrap(bytes, 1, 2)));
+    q.insertHashes(1, parts);
+    expect(q.getHashes(1), Optional.of(new Corners.HashesRow(1, parts)));
 
     var start = q.getCardsPosition().position();
     q.moveTo(1, 7);

@@ -108,6 +108,10 @@ def hostile_names(db: names.Queries) -> None:
     far = datetime(9999, 12, 31, 23, 59, 59, 999000, UTC)
     db.insert_list(ctx=far, row="r")
     assert db.get_list(ctx=far) == names.ListRow(far, "r")
+    # The driver would round these up.
+    for exact in (far, datetime(1969, 12, 31, 23, 59, 59, 999000, UTC)):
+        db.insert_list(ctx=exact.replace(microsecond=999999), row="cut")
+        assert db.get_list(ctx=exact) == names.ListRow(exact, "cut")
 
 
 def purchases(db: shop.Queries) -> None:
@@ -165,6 +169,13 @@ def keys(db: corners.Queries) -> None:
     assert db.get_keys(id=1) == row
 
 
+def added_field(session: Any) -> None:
+    session.execute("ALTER TYPE corners.address ADD floor int")
+    db, home = corners.Queries(session), corners.Address("Via Roma", 98122)
+    db.insert_cards(id=2, home=home)
+    assert db.get_cards(id=2) == corners.CardsRow(2, None, [], frozenset(), home)
+
+
 def main(host: str, port: str, kind: str) -> None:
     profiles = {EXEC_PROFILE_DEFAULT: ExecutionProfile(WhiteListRoundRobinPolicy([host]), request_timeout=180)}
     with Cluster([host], int(port), execution_profiles=profiles, connect_timeout=180, control_connection_timeout=180) as cluster:
@@ -176,6 +187,7 @@ def main(host: str, port: str, kind: str) -> None:
             purchases(shop.Queries(session))
             feed(session)
             keys(corners.Queries(session))
+            added_field(session)
         requests(session)
 
 

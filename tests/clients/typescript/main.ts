@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
-import { Client, types, type ClientOptions, type ExecutionOptions } from "cassandra-driver";
+import { Client, types, type ClientOptions, type ExecutionOptions, type QueryOptions } from "cassandra-driver";
 import * as corners from "./corners.ts";
 import * as names from "./names.ts";
 import * as shop from "./shop.ts";
@@ -51,6 +51,22 @@ async function natives() {
   await queries.insertNatives({ ...(await queries.getNatives({ id: 1 }))!, id: 4 });
   await client.execute("UPDATE types.natives SET a_timestamp = 9000000000000000 WHERE id = 4");
   await assert.rejects(queries.getNatives({ id: 4 }), /beyond the range of Date/);
+}
+
+async function valuesThatTheDriverWouldChange() {
+  const row = { ...(await queries.getNatives({ id: 1 }))!, id: 5 };
+  await assert.rejects(queries.insertNatives({ ...row, anAscii: "ő" }), /is not ASCII/);
+  await assert.rejects(queries.insertNatives({ ...row, aSmallint: 1.5 }), /1.5 is not an integer/);
+  await assert.rejects(queries.insertNatives({ ...row, aBigint: 2n ** 63n }), /does not fit into 64 bits/);
+  await assert.rejects(queries.visit({ page: "home", views: -(2n ** 63n) - 1n }), /does not fit into 64 bits/);
+}
+
+async function rowAfterAnEmptyPage() {
+  const row = { page: "home", views: 1n };
+  const execute = async (_cql: string, _values: unknown[], { pageState }: QueryOptions) =>
+    pageState === "01" ? { rowLength: 1, first: () => row } : { rowLength: 0, pageState: "01" };
+  const paging = new Queries({ options: { encoding }, execute } as unknown as Client);
+  assert.deepEqual(await paging.getVisits(row), row);
 }
 
 async function composites() {
@@ -171,6 +187,11 @@ async function rareTypesAndStatements() {
   assert.deepEqual([(await queries.claimCard({ id: 2 })).applied, (await queries.claimCard({ id: 2 })).applied], [true, false]);
   await queries.edit({ id: 2, steps: ["a"] });
   assert.deepEqual(await queries.getCards({ id: 2 }), { id: 2, position: 0, steps: ["a"], labels: [], home: null });
+
+  await client.execute("ALTER TYPE corners.address ADD floor int");
+  const home = { street: "Via Roma", zip: 98122 };
+  await queries.insertCards({ id: 3, home });
+  assert.deepEqual((await queries.getCards({ id: 3 }))?.home, home);
 }
 
 /** These must not pass the type checker. */
@@ -186,6 +207,7 @@ export function mistakes() {
 try {
   assert.throws(() => new Queries(new Client(options)), /another encoding/);
   for (const check of [natives, composites, copies, nullAndUnset, conditions, pagesAndIdempotence, hostileNames]) await check();
+  for (const check of [valuesThatTheDriverWouldChange, rowAfterAnEmptyPage]) await check();
   if (server === "messina") await Promise.all([transactionsAndFeed(), rareTypesAndStatements()]);
 } finally {
   await client.shutdown();
