@@ -37,12 +37,15 @@ pub struct Target<'a> {
 /// The code for a model without errors, and complaints about what cannot be generated.
 ///
 /// # Errors
-/// If a template fails.
+/// If the name of the package is invalid, or a template fails.
 pub fn generate(
     model: &Model,
     language: &Language,
     target: Target<'_>,
 ) -> Result<(String, Vec<Diagnostic>), LanguageError> {
+    if let Some(package) = target.package {
+        language.check_package(package)?;
+    }
     let (calls, mut diagnostics) = calls::all(model);
     let (values, scopes) = context::build(model, &calls, language)?;
     let (mut code, scopes) = (String::new(), Arc::new(Mutex::new(scopes)));

@@ -26,8 +26,9 @@ use crate::source::{Sources, Span};
 
 pub use breaking::{broken, compare};
 pub use planner::Planner;
-pub use results::can_be_masked_as_null;
+pub use results::can_read_null;
 pub use typed::{Column, Kind, Mistake, Parameter, Rows, Typed};
+pub use types::type_under_mask;
 
 /// Parses and checks all files, with the CQL of their statements; the model holds everything that could be understood.
 pub fn compile(sources: &Sources) -> (Model, Vec<Diagnostic>) {

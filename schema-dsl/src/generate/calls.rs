@@ -9,7 +9,7 @@ use crate::model::{
 };
 use crate::names::{cql, qualified};
 use crate::source::Span;
-use crate::statements::{Kind, Planner, Rows, Typed, can_be_masked_as_null};
+use crate::statements::{Kind, Planner, Rows, Typed, can_read_null, type_under_mask};
 
 /// The enum of that column of a feed. No enum of the files can have this name.
 pub(super) const OPERATION: &str = "cdc$operation";
@@ -118,7 +118,7 @@ pub(super) fn all(model: &Model) -> (Vec<Call>, Vec<Diagnostic>) {
     let names = BTreeSet::from_iter(
         (tables.clone().chain(&views)).map(|table| (table.keyspace.as_str(), table.name.as_str())),
     );
-    let of = |table| TableCalls::new(table, &names);
+    let of = |table| TableCalls::new(model, table, &names);
     let (mut calls, mut diagnostics) = (Vec::new(), Vec::new());
     for table in tables.map(of) {
         calls.push(table.get());
@@ -200,6 +200,7 @@ fn declared(model: &Model, statement: &Statement, typed: Typed) -> Call {
 }
 
 struct TableCalls<'a> {
+    model: &'a Model,
     table: &'a Table,
     /// The words that stand for it in names.
     name: String,
@@ -208,8 +209,9 @@ struct TableCalls<'a> {
 }
 
 impl<'a> TableCalls<'a> {
-    fn new(table: &'a Table, names: &BTreeSet<(&str, &str)>) -> Self {
+    fn new(model: &'a Model, table: &'a Table, names: &BTreeSet<(&str, &str)>) -> Self {
         Self {
+            model,
             table,
             name: distinct(&table.keyspace, &table.name, names.iter().copied()),
             cql: qualified(&table.keyspace, &table.name),
@@ -221,6 +223,14 @@ impl<'a> TableCalls<'a> {
         let cells = self.table.columns.iter();
         self.key()
             .chain(cells.filter(|column| matches!(column.role, Role::Static | Role::Regular)))
+    }
+
+    /// The columns with the types that a read can return.
+    fn read_columns(&self) -> Vec<Column> {
+        Vec::from_iter(self.columns().map(|column| Column {
+            ty: type_under_mask(self.model, column).unwrap_or_else(|| column.ty.clone()),
+            ..column.clone()
+        }))
     }
 
     fn key(&self) -> impl Iterator<Item = &'a Column> + use<'a> {
@@ -259,9 +269,9 @@ impl<'a> TableCalls<'a> {
     }
 
     fn get(&self) -> Call {
-        let columns = Vec::from_iter(self.columns().map(|column| {
+        let columns = Vec::from_iter(self.read_columns().iter().map(|column| {
             let mut member = Member::of(column);
-            member.is_nullable |= can_be_masked_as_null(column);
+            member.is_nullable |= can_read_null(column);
             member
         }));
         let head = format!("SELECT {}", listed(&columns));
@@ -326,7 +336,7 @@ impl<'a> TableCalls<'a> {
             self.native("cdc$ttl", Native::BigInt, true)
                 .documented("The TTL of the written values, in seconds."),
         ];
-        columns.extend(self.columns().flat_map(logged));
+        columns.extend(self.read_columns().iter().flat_map(logged));
         let cql = format!(
             "SELECT {} AS \"cdc$position\", {} FROM CHANGES({}) WHERE position > ? USING TIMEOUT {FEED_TIMEOUT}",
             self.position_column(),

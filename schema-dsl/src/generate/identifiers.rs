@@ -53,6 +53,43 @@ impl Style {
     }
 }
 
+/// What a language allows as the name of a package.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Package {
+    /// What joins its parts, if it can have several.
+    separator: Option<String>,
+    #[serde(default)]
+    reserved: BTreeSet<String>,
+}
+
+impl Package {
+    /// Why the name is invalid, and what to write. It is not respelled, because the user's other files have it too.
+    pub(super) fn mistake(&self, name: &str) -> Option<String> {
+        let is_identifier = |part: &str| {
+            part.chars().all(|c| c == '_' || is_letter_or_digit(c))
+                && part.chars().any(is_letter_or_digit)
+                && !part.starts_with(|c: char| c.is_ascii_digit())
+        };
+        let parts = match &self.separator {
+            Some(separator) => Vec::from_iter(name.split(separator.as_str())),
+            None => vec![name],
+        };
+        let wrong = parts
+            .into_iter()
+            .find(|part| self.reserved.contains(*part) || !is_identifier(part))?;
+        if self.reserved.contains(wrong) {
+            return Some(format!("`{wrong}` is a reserved word; choose another"));
+        }
+        let joined =
+            (self.separator.as_ref()).map(|one| format!(", and join such parts with `{one}`"));
+        Some(format!(
+            "write letters, digits and `_`, with no digit first{}",
+            joined.unwrap_or_default()
+        ))
+    }
+}
+
 /// Do all five languages allow it in an identifier? Go allows no marks.
 fn is_letter_or_digit(c: char) -> bool {
     let is_letter = c.is_alphabetic() && !c.is_numeric() && !is_combining_mark(c);

@@ -9,7 +9,7 @@ use minijinja::{AutoEscape, Environment, Error, ErrorKind, UndefinedBehavior, Va
 use serde::Deserialize;
 use serde::de::IntoDeserializer as _;
 
-use super::identifiers::Style;
+use super::identifiers::{Package, Style};
 use crate::names::{is_unprintable, printable};
 
 const DATA_FILE: &str = "language.yaml";
@@ -31,7 +31,7 @@ const BUILT_IN: &[(&str, Files)] = &[
     folder!("java": "language.yaml", "macros.jinja", "main.jinja", "statement.jinja", "types.jinja", "wire.jinja"),
 ];
 
-/// Why the templates of a language cannot be used.
+/// Why no code can be written in a language.
 #[derive(Debug, thiserror::Error)]
 pub enum LanguageError {
     /// There is no built-in language of that name.
@@ -48,6 +48,14 @@ pub enum LanguageError {
     /// The data file is invalid.
     #[error("invalid {DATA_FILE}: {0}")]
     Data(String),
+    /// The language does not allow this name for a package.
+    #[error("invalid --package `{name}`: {reason}")]
+    Package {
+        /// The name, without control characters.
+        name: String,
+        /// What is wrong, and what to write.
+        reason: String,
+    },
     /// A template is invalid, or has called `fail`.
     #[error("{0}")]
     Template(String),
@@ -75,6 +83,7 @@ struct Data {
     naming: Naming,
     #[serde(default)]
     reserved: BTreeMap<String, BTreeSet<String>>,
+    package: Option<Package>,
     escape: String,
     #[serde(default)]
     comment: Vec<(String, String)>,
@@ -98,6 +107,7 @@ pub(super) struct Naming {
 pub struct Language {
     pub(super) naming: Naming,
     pub(super) reserved: BTreeMap<String, BTreeSet<String>>,
+    package: Option<Package>,
     pub(super) templates: Environment<'static>,
     /// For each kind of type, its properties with the names of their templates.
     properties: BTreeMap<String, BTreeMap<String, String>>,
@@ -170,9 +180,21 @@ impl Language {
         Ok(Self {
             naming: data.naming,
             reserved: data.reserved,
+            package: data.package,
             templates,
             properties,
         })
+    }
+
+    /// A language without rules for packages takes any name.
+    pub(super) fn check_package(&self, name: &str) -> Result<(), LanguageError> {
+        match self.package.as_ref().and_then(|rules| rules.mistake(name)) {
+            Some(reason) => Err(LanguageError::Package {
+                name: printable(name),
+                reason,
+            }),
+            None => Ok(()),
+        }
     }
 
     /// The type with the properties of its kind, and why the language cannot carry it, if so.

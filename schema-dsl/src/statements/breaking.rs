@@ -12,7 +12,10 @@ use crate::model::{Model, Statement, Type};
 pub fn broken(old: &Model, new: &Model, severity: Severity) -> Vec<Diagnostic> {
     each_typed(old, new, |statement, before, planner| {
         let how = match planner.type_cql(&statement.keyspace, &before.cql) {
-            Ok(after) => difference((old, before), (new, &after))?,
+            Ok(mut after) => {
+                after.is_idempotent |= statement.idempotent.is_some();
+                difference((old, before), (new, &after))?
+            }
             Err(mistake) => format!("fails: {}", mistake.message),
         };
         let message = format!("WIRE: the statement `{}` {how}", statement.full_name());
@@ -87,6 +90,10 @@ fn difference((old, before): (&Model, &Typed), (new, after): (&Model, &Typed)) -
             after.rows == Rows::Many && before.rows != Rows::Many,
             "can return several rows",
         ),
+        (
+            before.is_idempotent && !after.is_idempotent,
+            "is no longer idempotent, but drivers still retry it",
+        ),
     ];
     let other = others.into_iter().find(|(is_true, _)| *is_true);
     (parameter.or(column)).or(other.map(|(_, how)| how.to_owned()))
@@ -110,6 +117,8 @@ fn interface_change(before: &Typed, after: &Typed) -> Option<&'static str> {
         || !before.columns.iter().all(is_kept)
     {
         Some("has another result")
+    } else if before.is_idempotent && !after.is_idempotent {
+        Some("is no longer idempotent")
     } else {
         None
     }

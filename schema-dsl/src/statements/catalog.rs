@@ -96,6 +96,8 @@ pub(super) struct Scope<'a> {
     pub(super) table: Option<&'a QualifiedName>,
     /// The rows that a transaction names.
     pub(super) lets: &'a [Let],
+    /// Are the values returned, and therefore masked?
+    pub(super) is_result: bool,
 }
 
 impl<'a> Scope<'a> {
@@ -128,7 +130,9 @@ impl<'a> Scope<'a> {
     }
 
     pub(super) fn column_type(self, column: &str) -> Option<&'a Type> {
-        Some(&self.column(column)?.ty)
+        let column = self.column(column)?;
+        let loses_enum = self.is_result && types::type_under_mask(self.model, column).is_some();
+        (!loses_enum).then_some(&column.ty)
     }
 
     /// The type of an expression that yields a column or a part of one.

@@ -22,6 +22,10 @@ pub(super) struct Found {
     pub(super) allow_filtering: Option<cql_syntax::Span>,
     /// The first marker whose type is not that of its name.
     pub(super) conflict: Option<Mistake>,
+    /// The literals that their enums lack.
+    pub(super) unknown_values: Vec<Mistake>,
+    /// What a transaction should select to tell the outcome of its `IF`.
+    pub(super) missing_outcome: Option<&'static str>,
 }
 
 /// The statement as its head declares it, unless its text has no plan.
@@ -49,6 +53,17 @@ pub(super) fn check(
         diagnostics.extend(misplaced(statement, parameter, &found));
     }
     diagnostics.extend(costs(statement, &found));
+    for mistake in std::mem::take(&mut found.unknown_values) {
+        diagnostics.push(diagnostic(codes::S0902, statement, mistake));
+    }
+    if let Some(column) = found.missing_outcome {
+        let name = statement.full_name();
+        let message = format!("`{name}` does not return the outcome of its `IF`");
+        let help = format!(
+            "add `{column}` to a SELECT of references, as in `SELECT {column};` before the `IF`"
+        );
+        diagnostics.push(Diagnostic::warning(codes::S0905, statement.span, message).help(help));
+    }
     let mut seen = BTreeSet::new();
     if let Some(twice) = (found.typed.columns.iter()).find(|one| !seen.insert(&one.name)) {
         let message = format!(

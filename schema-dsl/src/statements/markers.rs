@@ -2,14 +2,15 @@
 
 use cql_syntax::{
     Assignment, AssignmentOp, BatchStatement, BatchStatementKind, ComparisonOperator, Condition,
-    ConditionKind, Delete, Expr, ExprKind, InValues, Insert, InsertSource, Left, Name, OrderBy,
-    QualifiedName, Relation, Select, Selectors, Statement, StatementKind, Target, Test,
+    ConditionKind, Delete, Expr, ExprKind, InValues, Insert, InsertSource, Left, Literal, Name,
+    OrderBy, QualifiedName, Relation, Select, Selectors, Statement, StatementKind, Target, Test,
     Transaction, TransactionSelect, TransactionTest, Update, Using,
 };
 
 use super::catalog::Scope;
+use super::typed::Mistake;
 use super::types;
-use crate::model::{Field, Form, Type};
+use crate::model::{Field, Form, Stored, Type};
 
 /// Whether a place takes null.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -51,6 +52,17 @@ impl Place {
     }
 }
 
+/// Decides which literals may stand for an enum.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// Only its present values are written.
+    Stored,
+    /// Old rows may still have a retired value.
+    Compared,
+    /// A range may end anywhere.
+    Bound,
+}
+
 pub(super) struct Walk<'a> {
     /// By the index of the marker.
     pub(super) places: Vec<Place>,
@@ -62,6 +74,10 @@ pub(super) struct Walk<'a> {
     pub(super) tests_existence: bool,
     /// Whether a second run could write something else than the first.
     pub(super) is_volatile: bool,
+    /// The literals that their enums lack.
+    pub(super) unknown_values: Vec<Mistake>,
+    /// What the value that is being walked is for.
+    purpose: Purpose,
 }
 
 impl<'a> Walk<'a> {
@@ -72,6 +88,8 @@ impl<'a> Walk<'a> {
             tested: Vec::new(),
             tests_existence: false,
             is_volatile: false,
+            unknown_values: Vec::new(),
+            purpose: Purpose::Compared,
         };
         let kind = &statement.kind;
         if let StatementKind::Select(select) = kind {
@@ -123,11 +141,15 @@ impl<'a> Walk<'a> {
         }
         for condition in transaction.branches.iter().flat_map(|one| &one.conditions) {
             let mut sides = vec![&condition.left];
-            if let TransactionTest::Compare(_, right) = &condition.test {
+            if let TransactionTest::Compare(operator, right) = &condition.test {
                 sides.push(right);
+                if !is_equality(*operator) {
+                    self.purpose = Purpose::Bound;
+                }
             }
             let ty = sides.iter().find_map(|side| with_rows.type_of(side));
             self.operands(sides, ty, with_rows);
+            self.purpose = Purpose::Compared;
         }
         for write in transaction.writes() {
             self.write(write, with_rows);
@@ -173,7 +195,7 @@ impl<'a> Walk<'a> {
             } => {
                 for row in std::iter::once(values).chain(more_rows.iter().map(|row| &row.node)) {
                     for (column, value) in columns.iter().zip(row) {
-                        self.value(value, written(column, scope), scope);
+                        self.value_for(Purpose::Stored, value, written(column, scope), scope);
                     }
                 }
             }
@@ -209,7 +231,12 @@ impl<'a> Walk<'a> {
                 }
             }
         };
-        self.value(&assignment.value, place, scope);
+        let purpose = if assignment.op == AssignmentOp::Subtract {
+            Purpose::Compared
+        } else {
+            Purpose::Stored
+        };
+        self.value_for(purpose, &assignment.value, place, scope);
         self.operands(&assignment.default, None, scope);
     }
 
@@ -280,8 +307,15 @@ impl<'a> Walk<'a> {
             } else {
                 &Null::Refused
             };
+            let is_range = matches!(test, Test::Between(..))
+                || matches!(test, Test::Compare(operator, _) if !is_equality(operator.node));
+            let purpose = if is_range {
+                Purpose::Bound
+            } else {
+                Purpose::Compared
+            };
             for value in values {
-                self.value(value, Place::new(ty, null.clone()), scope);
+                self.value_for(purpose, value, Place::new(ty, null.clone()), scope);
             }
         }
     }
@@ -322,6 +356,12 @@ impl<'a> Walk<'a> {
         for one in all {
             self.value(one, Place::new(ty, Null::Taken), scope);
         }
+    }
+
+    fn value_for(&mut self, purpose: Purpose, expr: &Expr, place: Place, scope: Scope<'a>) {
+        self.purpose = purpose;
+        self.value(expr, place, scope);
+        self.purpose = Purpose::Compared;
     }
 
     fn value(&mut self, expr: &Expr, place: Place, scope: Scope<'a>) {
@@ -386,7 +426,11 @@ impl<'a> Walk<'a> {
             | ExprKind::Cast { value: only, .. }
             | ExprKind::Field { base: only, .. }
             | ExprKind::Negate(only) => self.operands([&**only], None, scope),
-            ExprKind::Literal(_) | ExprKind::CountRows | ExprKind::Column(_) => {}
+            ExprKind::Literal(_) => {
+                let mistake = unknown_value(expr, ty, self.purpose, scope);
+                self.unknown_values.extend(mistake);
+            }
+            ExprKind::CountRows | ExprKind::Column(_) => {}
         }
     }
 }
@@ -429,8 +473,53 @@ fn in_field(field: Option<&Field>) -> Place {
 /// Can a condition make this test with null?
 fn takes_null(test: &Test) -> bool {
     matches!(test, Test::In(_))
-        || matches!(test, Test::Compare(operator, _)
-            if matches!(operator.node, ComparisonOperator::Equal | ComparisonOperator::NotEqual))
+        || matches!(test, Test::Compare(operator, _) if is_equality(operator.node))
+}
+
+fn is_equality(operator: ComparisonOperator) -> bool {
+    matches!(
+        operator,
+        ComparisonOperator::Equal | ComparisonOperator::NotEqual
+    )
+}
+
+/// The mistake in a literal that stands for an enum. The server knows only the type in which that is stored.
+fn unknown_value(
+    expr: &Expr,
+    ty: Option<&Type>,
+    purpose: Purpose,
+    scope: Scope<'_>,
+) -> Option<Mistake> {
+    let Type::Enum(name) = ty? else {
+        return None;
+    };
+    let stored = if let ExprKind::Literal(Literal::String(text)) = &expr.kind {
+        Stored::Text(text.to_string())
+    } else if let ExprKind::Literal(Literal::Integer(digits)) = &expr.kind {
+        Stored::Number(digits.parse().ok()?)
+    } else {
+        return None;
+    };
+    let declared = scope.model.enumeration(name)?;
+    let retired = (declared.retired.iter()).filter(|_| purpose == Purpose::Compared);
+    let mut allowed = declared.values.iter().chain(retired);
+    if purpose == Purpose::Bound || allowed.any(|one| one.stored == stored) {
+        return None;
+    }
+    let values = Vec::from_iter(
+        declared
+            .values
+            .iter()
+            .map(|one| types::literal(&one.stored)),
+    );
+    Some(Mistake {
+        message: format!(
+            "{} is no value of the enum `{name}`",
+            types::literal(&stored)
+        ),
+        help: Some(format!("write one of {}", values.join(", "))),
+        span: Some(expr.span),
+    })
 }
 
 /// The columns on the left side of a relation.

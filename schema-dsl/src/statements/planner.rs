@@ -63,6 +63,7 @@ impl<'m> Planner<'m> {
             keyspace,
             table: None,
             lets: &[],
+            is_result: false,
         };
         let walk = Walk::of(&statement, scope);
         let shape = shape(&statement, &prepared, &walk, scope);
@@ -94,6 +95,12 @@ impl<'m> Planner<'m> {
             table: result_of(&statement.kind).map(|select| select.from.span()),
             allow_filtering: result_of(&statement.kind).and_then(|select| select.allow_filtering),
             conflict: None,
+            unknown_values: walk.unknown_values,
+            missing_outcome: if let StatementKind::Transaction(one) = &statement.kind {
+                results::missing_outcome(one)
+            } else {
+                None
+            },
         };
         self.bind(&mut found, &prepared.variables);
         Ok(found)
@@ -225,6 +232,10 @@ fn result_of(kind: &StatementKind) -> Option<&Select> {
 }
 
 fn shape(statement: &Statement, prepared: &Prepared, walk: &Walk<'_>, scope: Scope<'_>) -> Shape {
+    let scope = Scope {
+        is_result: true,
+        ..scope
+    };
     let planned = prepared.columns.as_deref().unwrap_or_default();
     match (&statement.kind, &prepared.kind) {
         (StatementKind::Select(select), PreparedKind::Read(plan)) => {

@@ -11,6 +11,7 @@ use super::catalog::Scope;
 use super::markers::{Walk, columns_of};
 use super::typed::{Column, Kind, Rows};
 use super::types;
+use crate::ast::Role;
 use crate::model::{self, Native, Type};
 
 pub(super) struct Shape {
@@ -101,7 +102,7 @@ fn is_null_in_row(name: &str, select: &Select, scope: Scope<'_>) -> bool {
     let is_asked_null = for_null
         .iter()
         .any(|one| matches!(&one.left, Left::Column(own) if own.as_str() == name));
-    if can_be_masked_as_null(declared) || (is_asked_null && !declared.ty.is_multi_cell()) {
+    if can_read_null(declared) || (is_asked_null && !declared.ty.is_multi_cell()) {
         return true;
     }
     let is_of_row = |name: &str| {
@@ -125,8 +126,15 @@ fn is_null_in_row(name: &str, select: &Select, scope: Scope<'_>) -> bool {
     !is_key && (declared.optional || may_lack_cells)
 }
 
+/// Can a read return null for the column, even if it has no `?`?
+pub fn can_read_null(column: &model::Column) -> bool {
+    // A row can be written before the static values of its partition. A null collection reads as an empty one.
+    let is_collection = matches!(column.ty, Type::List(..) | Type::Set(..) | Type::Map(..));
+    (column.role == Role::Static && !is_collection) || can_be_masked_as_null(column)
+}
+
 /// Can a role without `UNMASK` read null in place of a value? That of an unfrozen collection only makes it empty.
-pub fn can_be_masked_as_null(column: &model::Column) -> bool {
+fn can_be_masked_as_null(column: &model::Column) -> bool {
     let mask = column.mask.as_ref().filter(|_| !column.ty.is_multi_cell());
     mask.is_some_and(|mask| {
         let has_null = mask
@@ -239,6 +247,23 @@ pub(super) fn transaction(
         columns: columns.collect(),
         rows: Rows::One,
         kind: kind(position("applied"), position("branch")),
+    }
+}
+
+/// What a transaction must select to tell the outcome of its `IF`, if it does not.
+pub(super) fn missing_outcome(transaction: &Transaction) -> Option<&'static str> {
+    let is_selected = |name: &str| {
+        matches!(&transaction.select, Some(TransactionSelect::References(all))
+            if all.iter().any(|one| selects(one, name)))
+    };
+    let branches = &transaction.branches;
+    if branches.iter().all(|one| one.conditions.is_empty()) || is_selected("branch") {
+        None
+    } else if branches.iter().any(|one| one.conditions.is_empty()) {
+        // With an ELSE, `[applied]` is always true.
+        Some("[branch]")
+    } else {
+        (!is_selected("applied")).then_some("[applied]")
     }
 }
 

@@ -2,7 +2,7 @@
 
 use cql_types::CqlType;
 
-use crate::model::{Field, Form, Model, Native, Type};
+use crate::model::{Column, Field, Form, Model, Native, Stored, Type};
 use crate::names;
 
 /// `hint` is the type that the files have in that place. It counts as far as it has the shape of `ty`.
@@ -45,6 +45,30 @@ pub(super) fn of(model: &Model, ty: &CqlType, hint: Option<&Type>) -> Type {
             named.clone()
         }
         Some(_) | None => plain,
+    }
+}
+
+/// The type in which the column's enum is stored, if its mask can give a value that the enum lacks.
+pub fn type_under_mask(model: &Model, column: &Column) -> Option<Type> {
+    let (Type::Enum(name), Some(mask)) = (&column.ty, &column.mask) else {
+        return None;
+    };
+    let declared = model.enumeration(name)?;
+    let is_value = |text: &str| (declared.values.iter()).any(|one| literal(&one.stored) == text);
+    let keeps_enum = match (mask.function.as_str(), mask.arguments.as_slice()) {
+        _ if mask.keyspace.is_some() => false,
+        ("mask_null", _) => true,
+        ("mask_replace", [only]) => only.eq_ignore_ascii_case("null") || is_value(only),
+        _ => false,
+    };
+    (!keeps_enum).then_some(Type::Native(declared.base))
+}
+
+/// The value of an enum as CQL writes it.
+pub(super) fn literal(stored: &Stored) -> String {
+    match stored {
+        Stored::Text(text) => names::cql_text(text),
+        Stored::Number(number) => number.to_string(),
     }
 }
 

@@ -120,6 +120,53 @@ fn constraints_and_masks_decide_what_can_be_null() {
 }
 
 #[test]
+fn a_get_returns_what_an_insert_or_a_mask_can_leave() {
+    let project = Project::new(
+        "enum Stage : text { open, paid }\n\
+         table k.t {\npartition id int\nclustering item int\nstatic owner text\ncolumn stage Stage @mask_default\n}",
+    );
+    let (outcome, code) = project.generate("-l rust");
+    assert_eq!(outcome, Outcome::Fine, "{code}");
+    let (_, row) = code.split_once("pub struct TRow {").unwrap();
+    let (row, _) = row.split_once('}').unwrap();
+    assert!(
+        row.contains("owner: Option<String>") && row.contains("stage: String"),
+        "{row}"
+    );
+}
+
+#[rstest]
+#[case("go", "my_app2", Outcome::Fine, "package my_app2\n")]
+#[case(
+    "java",
+    "com.example.notify",
+    Outcome::Fine,
+    "package com.example.notify;"
+)]
+#[case(
+    "go",
+    "my-app",
+    Outcome::Impossible,
+    "invalid --package `my-app`: write letters"
+)]
+#[case("go", "com.example", Outcome::Impossible, "invalid --package")]
+#[case("go", "_", Outcome::Impossible, "invalid --package")]
+#[case("go", "type", Outcome::Impossible, "`type` is a reserved word")]
+#[case("java", "com.my-app", Outcome::Impossible, "join such parts with `.`")]
+#[case("java", "com..app", Outcome::Impossible, "invalid --package")]
+#[case("java", "com.2fa", Outcome::Impossible, "invalid --package")]
+#[case("java", "com.new.app", Outcome::Impossible, "`new` is a reserved word")]
+fn a_package_is_valid_or_refused(
+    #[case] language: &str,
+    #[case] package: &str,
+    #[case] outcome: Outcome,
+    #[case] part: &str,
+) {
+    let options = format!("-l {language} --package {package}");
+    expect(Project::new(TABLE).generate(&options), outcome, part);
+}
+
+#[test]
 fn another_language_needs_only_a_folder() {
     let project = Project::new(
         "table k.t {\npartition id int\ncolumn fun list<text>\n}\n\

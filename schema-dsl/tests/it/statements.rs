@@ -3,9 +3,10 @@
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use rstest::rstest;
-use schema_dsl::diagnostic::{has_errors, render};
-use schema_dsl::model::Model;
-use schema_dsl::statements::{Planner, broken};
+use schema_dsl::breaking::Category;
+use schema_dsl::diagnostic::{Diagnostic, has_errors, render};
+use schema_dsl::model::{Model, Type};
+use schema_dsl::statements::{Planner, broken, compare};
 use schema_dsl::{Severity, Sources, compile};
 
 const TABLES: &str = r#"
@@ -81,10 +82,17 @@ fn null_is_refused_where_it_could_only_fail(#[case] rest: &str, #[case] is_taken
     "item? amount?"
 )]
 #[case(
-    "SELECT id, owner FROM carts WHERE owner IS NULL ALLOW FILTERING",
-    "id owner?"
+    "SELECT item, amount FROM carts WHERE id = 1 AND item = 'a' AND amount IS NULL ALLOW FILTERING",
+    "item amount?"
 )]
-fn a_mask_or_a_test_for_null_makes_columns_nullable(#[case] cql: &str, #[case] expected: &str) {
+#[case(
+    "SELECT item, owner FROM carts WHERE id = 1 AND item = 'a'",
+    "item owner?"
+)]
+fn masks_statics_and_tests_for_null_make_columns_nullable(
+    #[case] cql: &str,
+    #[case] expected: &str,
+) {
     assert_eq!(columns(cql), expected);
 }
 
@@ -117,4 +125,119 @@ fn only_more_rows_break_an_application() {
         matches!(found.as_slice(), [only] if only.message.contains("can return several rows")),
         "{found:?}"
     );
+}
+
+/// A strongly consistent table with enums, of which `stage` has that mask.
+fn orders(mask: &str) -> String {
+    format!(
+        "keyspace k {{ replication = 1 }}\n\
+         /// Doc.\nenum Stage : text {{ open, paid, retired lost }}\n\
+         /// Doc.\nenum Level : int {{ low = 1, high = 5 }}\n\
+         table k.t {{\noptions {{ transactional_mode = full }}\npartition id int\n\
+         column stage Stage {mask}\ncolumn level Level\ncolumn history list<Stage>\n}}\n"
+    )
+}
+
+/// Checks that a statement on `orders` has one diagnostic with that text, or none.
+#[track_caller]
+fn expect_report(cql: &str, expected: Option<&str>) {
+    let mut sources = Sources::new();
+    sources.add(
+        "a.tables",
+        format!("{}statement k.s() $$ {cql} $$", orders("")),
+    );
+    let (_, found) = compile(&sources);
+    let report = render(&sources, &found);
+    assert_eq!(found.len(), usize::from(expected.is_some()), "{report}");
+    assert!(report.contains(expected.unwrap_or_default()), "{report}");
+}
+
+#[rstest]
+#[case(
+    "UPDATE t SET stage = 'opne' WHERE id = 1",
+    Some("'opne' is no value of the enum `Stage`")
+)]
+#[case("INSERT INTO t (id, level) VALUES (1, 2)", Some("write one of 1, 5"))]
+#[case(
+    "UPDATE t SET history += ['opne'] WHERE id = 1",
+    Some("'opne' is no value")
+)]
+#[case(
+    "DELETE FROM t WHERE id = 1 IF stage IN ('open', 'piad')",
+    Some("'piad' is no value")
+)]
+#[case(
+    "SELECT coalesce(stage, 'none') AS s FROM t WHERE id = 1",
+    Some("'none' is no value")
+)]
+#[case("UPDATE t SET stage = 'lost' WHERE id = 1", Some("'lost' is no value"))]
+#[case("UPDATE t SET stage = 'open' WHERE id = 1 IF stage = 'lost'", None)]
+#[case("UPDATE t SET level = 5 WHERE id = 1 IF level < 3", None)]
+fn a_literal_must_be_a_value_of_its_enum(#[case] cql: &str, #[case] expected: Option<&str>) {
+    expect_report(cql, expected);
+}
+
+#[rstest]
+#[case("", "", Some("add `[applied]`"))]
+#[case("SELECT a.level;", "", Some("add `[applied]`"))]
+#[case("SELECT [applied];", "", None)]
+#[case(
+    "SELECT [applied];",
+    "ELSE DELETE FROM t WHERE id = 3;",
+    Some("add `[branch]`")
+)]
+#[case("SELECT [branch];", "ELSE DELETE FROM t WHERE id = 3;", None)]
+fn a_transaction_that_hides_its_outcome_gets_a_warning(
+    #[case] select: &str,
+    #[case] otherwise: &str,
+    #[case] expected: Option<&str>,
+) {
+    let cql = format!(
+        "BEGIN TRANSACTION LET a = (SELECT * FROM t WHERE id = 1); {select} \
+         IF a.level > 2 THEN DELETE FROM t WHERE id = 2; {otherwise} END IF COMMIT TRANSACTION"
+    );
+    expect_report(&cql, expected);
+}
+
+#[rstest]
+#[case("@mask_default", false)]
+#[case("@mask_inner(1, null)", false)]
+#[case("@mask_replace(\"hidden\")", false)]
+#[case("@mask_replace(\"open\")", true)]
+#[case("@mask_null", true)]
+fn a_mask_that_leaves_the_enum_is_read_as_stored(
+    #[case] mask: &str,
+    #[case] is_read_as_enum: bool,
+) {
+    let (model, report) = checked(orders(mask));
+    assert_eq!(report, None);
+    let planner = Planner::new(&model);
+    let typed = |cql: &str| planner.type_cql("k", cql).unwrap();
+    let stage = Type::Enum("Stage".to_owned());
+    let read = typed("SELECT stage FROM t WHERE id = 1");
+    assert_eq!(read.columns.first().unwrap().ty == stage, is_read_as_enum);
+    let write = typed("UPDATE t SET stage = ? WHERE id = 1");
+    assert_eq!(write.parameters.first().unwrap().ty, stage);
+}
+
+#[test]
+fn a_write_that_stops_being_idempotent_is_named() {
+    let files = |options: &str, mark: &str| {
+        let (model, report) = checked(format!(
+            "keyspace k {{ replication = 1 }}\ntable k.t {{\n{options}\npartition id int\n}}\n\
+             statement k.s(id) {mark} $$ DELETE FROM t WHERE id = :id $$"
+        ));
+        assert_eq!(report, None);
+        model
+    };
+    let strong = "options { transactional_mode = full }";
+    let promised = files(strong, "@idempotent");
+    let is_named = |found: Vec<Diagnostic>| matches!(found.as_slice(), [only] if only.message.contains("`k.s` is no longer idempotent"));
+    assert!(is_named(broken(&files("", ""), &promised, Severity::Error)));
+    assert!(is_named(compare(
+        &promised,
+        &files(strong, ""),
+        Category::Api
+    )));
+    assert!(compare(&promised, &promised, Category::Api).is_empty());
 }
