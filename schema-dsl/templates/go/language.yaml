@@ -7,6 +7,10 @@ reserved:
   parameter: [break, case, chan, const, continue, default, defer, else, fallthrough, for, func, go, goto, if, import,
     interface, map, package, range, return, select, struct, switch, type, var]
 
+package:
+  reserved: [break, case, chan, const, continue, default, defer, else, fallthrough, for, func, go, goto, if, import,
+    interface, map, package, range, return, select, struct, switch, type, var]
+
 escape: '\u{}'
 # `go vet` would take this for a build constraint.
 comment: [['+build', '+ build']]

@@ -19,6 +19,13 @@ reserved:
     SuppressWarnings, Target, TypeCodec,
     TypeCodecs, UnknownHostException, Void, Wire]
 
+package:
+  separator: "."
+  reserved: [abstract, assert, boolean, break, byte, case, catch, char, class, const, continue, default, do, double, else,
+    enum, extends, "false", final, finally, float, for, goto, if, implements, import, instanceof, int, interface, long, native,
+    new, "null", package, private, protected, public, return, short, static, strictfp, super, switch, synchronized, this,
+    throw, throws, transient, "true", try, void, volatile, while]
+
 escape: '\u{}'
 # The compiler decodes the first even in a comment, and acts on the second.
 comment: [['\u', '&#92;u'], ['@deprecated', '&#64;deprecated']]
