@@ -130,7 +130,7 @@ codes! {
          Deploy the clients together with the rename, and check with `--level disk`."
     B214 "WIRE: a declared statement breaks"
         "Applications that were built from the older files still run it. With the new schema it fails, takes or returns\n\
-         other types, or begins to scan or filter.\n\
+         other types, begins to scan or filter, or is no longer idempotent.\n\
          Deploy applications that no longer need it first, and change the schema afterwards."
     B301 "API: an optional value has become mandatory"
         "Old rows lack it, so reading them becomes a data error; code that passes `Option` no longer compiles.\n\
@@ -160,7 +160,7 @@ codes! {
         "With `--frozen`: the generated types and functions of a release keep their names, fields and order.\n\
          Restore the declaration, and put what is new into an `@extension` column or a new table."
     B310 "API: a statement was removed, or has other parameters or results"
-        "Code that calls its generated function must change.\n\
+        "Code that calls its generated function must change, or may no longer repeat it.\n\
          Change the callers in the same commit, and check with `--level wire`."
     B401 "DOC: documentation was removed"
         "It also disappears from `system_schema.tables.comment`.\n\
@@ -393,7 +393,8 @@ codes! {
     S0902 "a statement that cannot be prepared"
         "The CQL of a statement is parsed and planned against the files with the code of the server, and the message is\n\
          the server's. It is one SELECT, INSERT, UPDATE, DELETE, BATCH or TRANSACTION on tables of the files:\n\
-         \x20   statement shop.user(id) $$ SELECT name FROM users WHERE id = :id $$"
+         \x20   statement shop.user(id) $$ SELECT name FROM users WHERE id = :id $$\n\
+         A literal for a column of an enum must be one of its values."
     S0903 "the parameters of a statement"
         "The parentheses list each `:name` of the CQL, and all markers of one name have one type.\n\
          `note?` may be null, and `note @unset` may be left unset, where the server and the column allow it."
@@ -402,6 +403,8 @@ codes! {
          nor an index narrows it, and `@filters` if it reads rows in order to test them."
     S0905 "two result columns of one name"
         "Generated code has a field for each column of a result. Rename one with `AS`."
+    S0906 "a transaction that does not return the outcome of its condition"
+        "Its caller cannot tell whether it has written. Select `[applied]`, or `[branch]` if it has an ELSE."
 }
 
 #[cfg(test)]

@@ -62,7 +62,7 @@ pub(super) fn check(
         let help = format!(
             "add `{column}` to a SELECT of references, as in `SELECT {column};` before the `IF`"
         );
-        diagnostics.push(Diagnostic::warning(codes::S0905, statement.span, message).help(help));
+        diagnostics.push(Diagnostic::warning(codes::S0906, statement.span, message).help(help));
     }
     let mut seen = BTreeSet::new();
     if let Some(twice) = (found.typed.columns.iter()).find(|one| !seen.insert(&one.name)) {
