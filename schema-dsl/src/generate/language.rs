@@ -163,6 +163,9 @@ impl Language {
         let data: Data = serde_saphyr::from_str(&files.remove(DATA_FILE).unwrap_or_default())
             .map_err(|error| LanguageError::Data(error.to_string()))?;
         let mut templates = environment(data.escape, data.comment)?;
+        let reserved = data.reserved.iter();
+        let lists = reserved.map(|(kind, words)| (kind.clone(), Value::from_iter(words.clone())));
+        templates.add_global("reserved", Value::from_pairs(lists));
         for (name, text) in files {
             templates.add_template_owned(name, text)?;
         }

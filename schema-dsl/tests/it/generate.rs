@@ -167,6 +167,12 @@ fn a_package_is_valid_or_refused(
 }
 
 #[test]
+fn a_java_class_is_not_named_like_a_type_that_it_uses() {
+    let generated = Project::new(TABLE).generate("-l java --package shop -o @/Row.java");
+    expect(generated, Outcome::Impossible, "cannot name a Java class");
+}
+
+#[test]
 fn another_language_needs_only_a_folder() {
     let project = Project::new(
         "table k.t {\npartition id int\ncolumn fun list<text>\n}\n\
