@@ -371,7 +371,7 @@ def test_a_strongly_consistent_target_is_not_reconciled(clusters, keyspace):
 def test_options_that_do_not_fit_are_refused(clusters):
     assert "stale replica" in clusters.copy("--reconcile", "--from-consistency", "one", status=1)
     assert "copy first" in clusters.copy("--reconcile", "--only", "rows,compare", status=1)
-    assert "needs the step `compare`" in clusters.copy("--only", "rows", status=1)
+    assert "needs the step `compare`" in clusters.copy("--only", "rows", "--max-write-delay", "1", status=1)
     assert "cannot be used with" in clusters.copy("--reconcile", "--follow", status=2)
     assert "--reconcile" in clusters.copy("--max-overwrites", "1", status=2)
 
