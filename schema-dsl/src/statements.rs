@@ -10,6 +10,7 @@
 //! The planner decides what is valid, and the CQL type of everything. The files add what CQL does not know: enums,
 //! named tuples, and which columns can be null.
 
+mod advice;
 mod breaking;
 mod catalog;
 mod declared;

@@ -66,10 +66,10 @@ codes! {
          Keep the stored form: rename with `new_name = \"old text\"`, and keep an unused value as `retired name`."
     B108 "DISK: a column was removed"
         "Its name and number could be reused, and old data would reappear with a different meaning.\n\
-         Keep a line `retired name type` instead of removing it."
+         Keep a line `retired name type`; retiring a column breaks its clients, so that change needs `--level disk`."
     B109 "DISK: a table was removed"
         "Its name and id could be reused, and old rows would reappear with a different meaning.\n\
-         Keep a line `retired table keyspace.name`."
+         Keep a line `retired table keyspace.name`; retiring a table breaks its clients, so that change needs `--level disk`."
     B110 "DISK: the fields of a tuple or type have changed"
         "Fields are stored by position: only a new optional field of a user-defined type, at the end, is safe.\n\
          Declare a new tuple, and a new column that uses it."
@@ -94,10 +94,10 @@ codes! {
          Declare a new table, and copy the rows."
     B201 "WIRE: a table was removed"
         "Drivers and operators query it by name.\n\
-         Keep it for a release in which nothing writes it, or raise the level if no external client reads it."
+         Keep it until no client uses it; then retire it, and check that change with `--level disk`."
     B202 "WIRE: a column was removed"
-        "`SELECT` of that column fails from now on.\n\
-         Keep it as an optional column for a release, then retire it."
+        "`SELECT` of that column fails from now on, even if it was optional. The files cannot tell whether a client uses it.\n\
+         Keep it until no client uses it; then retire it, and check that change with `--level disk`."
     B204 "WIRE: a user-defined type was removed or renamed"
         "Drivers read it from `system_schema.types`.\n\
          Keep it."
@@ -137,13 +137,13 @@ codes! {
          Keep the `?`."
     B302 "API: a mandatory value is now optional"
         "Code that uses the value no longer compiles.\n\
-         Change the callers in the same commit, and check with `--level wire`."
+         Change the callers in the same commit; this fails only with `--level api`, `--level doc` or `--frozen`."
     B303 "API: an enum value was removed"
         "Code that names it no longer compiles, and stored rows that hold it are data errors.\n\
          Keep a line `retired value`, and be sure that no row holds it."
     B304 "API: a tuple, enum or field was renamed"
         "Code that names it no longer compiles; stored data is unaffected.\n\
-         Change the callers in the same commit, and check with `--level wire`."
+         Change the callers in the same commit; this fails only with `--level api`, `--level doc` or `--frozen`."
     B305 "API: a new column is mandatory"
         "Rows written before lack it, so reading them is a data error.\n\
          Add it with `?`."
@@ -161,7 +161,7 @@ codes! {
          Restore the declaration, and put what is new into an `@extension` column or a new table."
     B310 "API: a statement was removed, or has other parameters or results"
         "Code that calls its generated function must change, or may no longer repeat it.\n\
-         Change the callers in the same commit, and check with `--level wire`."
+         Change the callers in the same commit; this fails only with `--level api` or `--level doc`."
     B401 "DOC: documentation was removed"
         "It also disappears from `system_schema.tables.comment`.\n\
          Restore it, or replace it."

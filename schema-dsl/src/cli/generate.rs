@@ -40,7 +40,7 @@ pub(super) fn with_options(command: Command) -> Command {
                 .long("check")
                 .action(ArgAction::SetTrue)
                 .requires("output")
-                .help("Write nothing, and exit with status 1 if the file is stale"),
+                .help("Write nothing, and exit with status 1 if the file is stale or missing"),
         ])
         .group(
             ArgGroup::new("target")
@@ -100,6 +100,13 @@ pub(super) fn run(
             )?;
             return Ok(Outcome::Found);
         }
+        Ok(State::Missing) => {
+            writeln!(
+                console.out,
+                "{name} does not exist; correct --output, or create the file by running the command without --check"
+            )?;
+            return Ok(Outcome::Found);
+        }
         Err(error) => {
             console.error(&format!("cannot update {name}: {error}"))?;
             return Ok(Outcome::Impossible);
@@ -111,6 +118,7 @@ pub(super) fn run(
 enum State {
     Current,
     Stale,
+    Missing,
     Written,
 }
 
@@ -123,8 +131,9 @@ fn update(path: &Path, code: &str, only_check: bool) -> io::Result<State> {
     let present = match fs::read(path) {
         // Git may have changed the line ends.
         Ok(bytes) => String::from_utf8_lossy(&bytes).replace("\r\n", "\n"),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
-        Err(error) => return Err(error),
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        Err(_) if only_check => return Ok(State::Missing),
+        Err(_) => String::new(),
     };
     if present == code {
         return Ok(State::Current);

@@ -41,7 +41,7 @@ pub fn compare(old: &Model, new: &Model, level: Category) -> Vec<Diagnostic> {
         let finding = |span, how: &str| {
             let message = format!("API: the statement `{name}` {how}");
             Diagnostic::new(severity(Category::Api), codes::B310, span, message)
-                .help("change the callers in the same commit, and check with `--level wire`")
+                .help("change the callers in the same commit; this fails only with `--level api` or `--level doc`")
         };
         let Some(now) = new.statements.iter().find(|one| one.full_name() == name) else {
             return Some(finding(statement.span, "was removed").label("previously here"));

@@ -28,23 +28,34 @@ pub(super) struct Found {
     pub(super) missing_outcome: Option<&'static str>,
 }
 
-/// The statement as its head declares it, unless its text has no plan.
-pub(super) fn check(
+/// The error for a text that has no plan. `lenient` is what it would be with `ALLOW FILTERING`, if that is all it lacks.
+pub(super) fn unprepared(
     statement: &Statement,
-    found: Result<Found, Mistake>,
-) -> (Option<Typed>, Vec<Diagnostic>) {
-    let mut found = match found {
-        Ok(found) => found,
-        Err(mistake) => {
-            let message = format!(
-                "`{}` cannot be prepared: {}",
-                statement.full_name(),
-                mistake.message
-            );
-            let mistake = Mistake { message, ..mistake };
-            return (None, vec![diagnostic(codes::S0902, statement, mistake)]);
-        }
+    mistake: Mistake,
+    lenient: Option<&Typed>,
+) -> Diagnostic {
+    let name = statement.full_name();
+    let message = format!("`{name}` cannot be prepared: {}", mistake.message);
+    let error = Diagnostic::error(codes::S0902, place(statement, mistake.span), message);
+    let filtering = lenient.map(|typed| how_to_filter(statement, typed));
+    (filtering.into_iter().chain(mistake.help)).fold(error, Diagnostic::help)
+}
+
+/// Names the marks too, which would otherwise be the next errors.
+fn how_to_filter(statement: &Statement, lenient: &Typed) -> String {
+    let clause = "write `ALLOW FILTERING` at the end of the SELECT";
+    let lacks_scans = lenient.scans && statement.scans.is_none();
+    let marks = match (lacks_scans, statement.filters.is_none()) {
+        (true, true) => "@scans @filters",
+        (true, false) => "@scans",
+        (false, true) => "@filters",
+        (false, false) => return clause.to_owned(),
     };
+    format!("{clause}, and `{marks}` after the statement's parameters")
+}
+
+/// The statement as its head declares it.
+pub(super) fn check(statement: &Statement, mut found: Found) -> (Option<Typed>, Vec<Diagnostic>) {
     let conflict = found.conflict.take();
     let mut diagnostics =
         Vec::from_iter(conflict.map(|one| diagnostic(codes::S0903, statement, one)));

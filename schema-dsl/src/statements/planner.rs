@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use cql_plan::{PlanSummary, Prepared, PreparedKind, ReadPlan, Variable, prepare};
 use cql_syntax::{Select, Span, Statement, StatementKind, TransactionSelect, parse_statement};
 
+use super::advice;
 use super::catalog::{Catalog, Scope};
 use super::declared::{self, Found};
 use super::markers::{Null, Walk};
@@ -51,12 +52,35 @@ impl<'m> Planner<'m> {
     }
 
     pub(super) fn check(&self, statement: &model::Statement) -> (Option<Typed>, Vec<Diagnostic>) {
-        declared::check(statement, self.find(&statement.keyspace, &statement.cql))
+        let (keyspace, cql) = (&statement.keyspace, &statement.cql);
+        match self.find(keyspace, cql) {
+            Ok(found) => declared::check(statement, found),
+            Err(mistake) => {
+                let lenient = self.with_filtering(keyspace, cql);
+                let error = declared::unprepared(statement, mistake, lenient.as_ref());
+                (None, vec![error])
+            }
+        }
+    }
+
+    /// What the text would be with `ALLOW FILTERING`, if a server would then prepare it.
+    fn with_filtering(&self, keyspace: &str, cql: &str) -> Option<Typed> {
+        let mut statement = parse(cql).ok()?;
+        result_of_mut(&mut statement.kind)?.allow_filtering = Some(statement.span);
+        Some(self.find_parsed(&statement, keyspace, cql).ok()?.typed)
     }
 
     fn find(&self, keyspace: &str, cql: &str) -> Result<Found, Mistake> {
-        let statement = parse(cql)?;
-        let prepared = self.prepare(&statement, keyspace, cql)?;
+        self.find_parsed(&parse(cql)?, keyspace, cql)
+    }
+
+    fn find_parsed(
+        &self,
+        statement: &Statement,
+        keyspace: &str,
+        cql: &str,
+    ) -> Result<Found, Mistake> {
+        let prepared = self.prepare(statement, keyspace, cql)?;
         let scope = Scope {
             model: self.model,
             schema: &self.catalog.schema,
@@ -65,10 +89,10 @@ impl<'m> Planner<'m> {
             lets: &[],
             is_result: false,
         };
-        let walk = Walk::of(&statement, scope);
-        let shape = shape(&statement, &prepared, &walk, scope);
+        let walk = Walk::of(statement, scope);
+        let shape = shape(statement, &prepared, &walk, scope);
         let rewrite = Rewrite {
-            statement: &statement,
+            statement,
             keyspace,
             tables: &walk.tables,
             result: result_of(&statement.kind).map(|select| (select, shape.columns.as_slice())),
@@ -80,7 +104,7 @@ impl<'m> Planner<'m> {
                 binds: Vec::new(),
                 is_idempotent: is_idempotent(&prepared, shape.kind, &walk, scope),
                 scans: matches!(&prepared.kind, PreparedKind::Read(plan) if scans(plan)),
-                filters: self.needs_filtering(&statement, keyspace)
+                filters: self.needs_filtering(statement, keyspace)
                     || matches!(&prepared.kind, PreparedKind::Read(plan) if filters_without_index(plan)),
                 columns: shape.columns,
                 rows: shape.rows,
@@ -119,8 +143,8 @@ impl<'m> Planner<'m> {
                 format!("the server would refuse the declaration of `{name}`: {reason}")
             });
             Mistake {
-                message: error.message,
-                help: cause.or(error.help),
+                message: advice::for_files(&error.message),
+                help: cause.or_else(|| error.help.as_deref().map(advice::for_files)),
                 span: error.span,
             }
         })
@@ -129,16 +153,8 @@ impl<'m> Planner<'m> {
     /// Only the planner knows which restrictions an index serves, so it is asked again without `ALLOW FILTERING`.
     fn needs_filtering(&self, statement: &Statement, keyspace: &str) -> bool {
         let mut strict = statement.clone();
-        let select = if let StatementKind::Select(select) = &mut strict.kind {
-            select
-        } else if let StatementKind::Transaction(transaction) = &mut strict.kind
-            && let Some(TransactionSelect::Rows(select)) = &mut transaction.select
-        {
-            select
-        } else {
-            return false;
-        };
-        select.allow_filtering.take().is_some()
+        result_of_mut(&mut strict.kind)
+            .is_some_and(|select| select.allow_filtering.take().is_some())
             && prepare(&strict, &self.catalog.schema, Some(keyspace)).is_err()
     }
 
@@ -224,6 +240,18 @@ fn result_of(kind: &StatementKind) -> Option<&Select> {
         Some(select)
     } else if let StatementKind::Transaction(transaction) = kind
         && let Some(TransactionSelect::Rows(select)) = &transaction.select
+    {
+        Some(select)
+    } else {
+        None
+    }
+}
+
+fn result_of_mut(kind: &mut StatementKind) -> Option<&mut Select> {
+    if let StatementKind::Select(select) = kind {
+        Some(select)
+    } else if let StatementKind::Transaction(transaction) = kind
+        && let Some(TransactionSelect::Rows(select)) = &mut transaction.select
     {
         Some(select)
     } else {

@@ -4,7 +4,7 @@
 
 use rstest::rstest;
 use schema_dsl::breaking::{self, Category};
-use schema_dsl::diagnostic::render;
+use schema_dsl::diagnostic::{has_errors, render};
 use schema_dsl::options::OPTIONS;
 use schema_dsl::plan::{self, Live, Plan, Product, Risk, Server, Step, Task};
 use schema_dsl::{Sources, compile};
@@ -670,4 +670,29 @@ fn the_plan_says_what_readers_of_a_rebuilt_view_notice(#[case] options: &str, #[
     let plan = cluster(&old).reach(&files(&old.replace("2026", "2027")));
     let expected = format!("queries of k.by_status {harm} until it is built again");
     assert!(plan.to_string().contains(&expected), "{plan}");
+}
+
+#[rstest]
+#[case::a_column(
+    "table k.t {; partition p int; column email text?; }",
+    "table k.t {; partition p int; }",
+    "table k.t {; partition p int; retired email text; }"
+)]
+#[case::a_table("table k.t {; partition p int; }", "", "retired table k.t")]
+fn the_advice_for_a_removal_leads_to_a_check_that_passes(
+    #[case] old: &str,
+    #[case] removed: &str,
+    #[case] retired: &str,
+) {
+    let compare = |old: &str, new: &str, level| {
+        breaking::compare(&model(&files(old)), &model(&files(new)), level)
+    };
+    for new in [removed, retired] {
+        let found = compare(old, new, Category::Wire);
+        assert!(has_errors(&found));
+        assert!(format!("{found:?}").contains("`--level disk`"), "{found:?}");
+    }
+    assert!(has_errors(&compare(old, removed, Category::Disk)));
+    assert!(!has_errors(&compare(old, retired, Category::Disk)));
+    assert!(compare(retired, retired, Category::Wire).is_empty());
 }

@@ -74,13 +74,17 @@ fn expect((outcome, printed): (Outcome, String), expected: Outcome, part: &str) 
 }
 
 #[test]
-fn check_fails_on_stale_output_and_writes_nothing() {
+fn check_fails_on_missing_or_stale_output_and_writes_nothing() {
     let project = Project::new(TABLE);
     let (write, check) = (
         "-l python -o @/app/db.py",
         "-l python -o @/app/db.py --check",
     );
-    expect(project.generate(check), Outcome::Found, "is stale");
+    expect(
+        project.generate(check),
+        Outcome::Found,
+        "db.py does not exist; correct --output",
+    );
     assert!(!project.path("app").exists());
     expect(project.generate(write), Outcome::Fine, "wrote");
     let code = fs::read_to_string(project.path("app/db.py")).unwrap();

@@ -241,3 +241,90 @@ fn a_write_that_stops_being_idempotent_is_named() {
     )));
     assert!(compare(&promised, &promised, Category::Api).is_empty());
 }
+
+/// The report for a statement on a plain table, which has those further lines.
+fn advice(lines: &str, marks: &str, cql: &str) -> Option<String> {
+    let (_, report) = checked(format!(
+        "keyspace k {{ replication = 1 }}\n\
+         table k.t {{\npartition id int\nclustering day int\ncolumn a text?\ncolumn \"Full name\" text?\n\
+         column tags map<text, int>\ncolumn v vector<float, 2>?\n{lines}\n}}\n\
+         statement k.s() {marks} $$ {cql} $$"
+    ));
+    report
+}
+
+#[rstest]
+#[case(
+    "BEGIN TRANSACTION SELECT a FROM t WHERE id = 1 AND day = 1; COMMIT TRANSACTION",
+    &["options { transactional_mode = full }"]
+)]
+#[case("SELECT * FROM CHANGES(t)", &["options { cdc = true }"])]
+#[case("SELECT id FROM t WHERE a = 'x'", &["index t_by_a on a using sai"])]
+#[case(
+    "SELECT id FROM t WHERE \"Full name\" = 'x' AND tags CONTAINS KEY 'x'",
+    &[
+        "index t_by_full_name on \"Full name\" using sai",
+        "index t_by_keys_tags on keys(tags) using sai",
+    ]
+)]
+#[case("SELECT id FROM t ORDER BY v ANN OF [1, 2] LIMIT 1", &["index t_by_v on v using sai"])]
+fn the_lines_that_are_advised_mend_the_statement(#[case] cql: &str, #[case] lines: &[&str]) {
+    let report = advice("", "", cql).unwrap();
+    let is_named = |line: &&str| report.contains(&format!("`{line}`"));
+    assert!(lines.iter().all(is_named), "{report}");
+    assert!(
+        !report.contains("CREATE") && !report.contains("ALTER"),
+        "{report}"
+    );
+    assert_eq!(advice(&lines.join("\n"), "", cql), None);
+}
+
+#[rstest]
+#[case("SELECT lower(a) FROM t", "as a `function`; to search")]
+#[case("SELECT lower(a) FROM t", "using sai { case_sensitive = false }`")]
+#[case("SELECT nullif(a, a) FROM t", "`called_on_null_input = true`")]
+#[case("SELECT array_agg(a) FROM t", "as an `aggregate`")]
+#[case(
+    "SELECT id FROM t WHERE a = 'x' ORDER BY v ANN OF [1, 2] LIMIT 1",
+    "`index NAME on COLUMN using sai`"
+)]
+fn advice_names_declarations(#[case] cql: &str, #[case] expected: &str) {
+    let report = advice("index by_v on v using sai", "", cql).unwrap();
+    assert!(report.contains(expected), "{report}");
+}
+
+#[rstest]
+#[case("a = 'x'", "", "@scans @filters")]
+#[case("a = 'x'", "@filters", "@scans")]
+#[case("id = 1 AND a = 'x'", "", "@filters")]
+#[case("id > 1", "", "@scans @filters")]
+fn a_filter_takes_one_round(#[case] relations: &str, #[case] marks: &str, #[case] missing: &str) {
+    let cql = format!("SELECT day FROM t WHERE {relations}");
+    let report = advice("", marks, &cql).unwrap();
+    let help = format!("`ALLOW FILTERING` at the end of the SELECT, and `{missing}` after");
+    assert!(report.contains(&help), "{report}");
+    let (marks, cql) = (
+        format!("{marks} {missing}"),
+        format!("{cql} ALLOW FILTERING"),
+    );
+    assert_eq!(advice("", &marks, &cql), None);
+}
+
+#[rstest]
+#[case(Category::Disk, false)]
+#[case(Category::Wire, false)]
+#[case(Category::Api, true)]
+#[case(Category::Doc, true)]
+fn a_removed_statement_names_the_levels_at_which_it_fails(
+    #[case] level: Category,
+    #[case] fails: bool,
+) {
+    let (old, _) = checked(format!(
+        "{TABLES}statement k.s() $$ DELETE FROM t WHERE id = 1 $$"
+    ));
+    let (new, _) = checked(TABLES.to_owned());
+    let found = compare(&old, &new, level);
+    assert_eq!(has_errors(&found), fails);
+    let option = format!("`--level {}`", level.word());
+    assert_eq!(format!("{found:?}").contains(&option), fails, "{found:?}");
+}
