@@ -111,9 +111,10 @@ pub fn command() -> Command {
             flag("jobs", "N", "Token ranges to work on at once")
                 .value_parser(value_parser!(u16).range(1..=256))
                 .default_value("8"),
-            flag("page-size", "ROWS", "Rows to read with one request")
+            flag("page-size", "ROWS", "Rows to read with one request; 4000 with --follow")
                 .value_parser(value_parser!(i32).range(1..=100_000))
-                .default_value("1000"),
+                .default_value("1000")
+                .default_value_if("follow", "true", "4000"),
             level("from-consistency", "The consistency level on the source; QUORUM with --follow")
                 .default_value_if("follow", "true", "QUORUM"),
             level("to-consistency", "The consistency level on the target"),
