@@ -17,6 +17,7 @@ use crate::migrate::standby::lease::{Lease, STATEMENTS_MAX};
 use crate::request::token;
 
 /// What one transaction of the standby has, unless a single one of the source has more.
+/// More partitions take less CPU on one node, but each prepare for another node carries the list of all.
 pub(super) const PARTITIONS: usize = 200;
 pub(super) const CHANGES: usize = 2_000;
 pub(super) const BYTES: usize = 400 << 10;
