@@ -160,7 +160,10 @@ if in_time 'drivers and tools'; then
   # One after the other, since they may need apt.
   step installation sh -c "tests/drivers/run --install && tests/tools/run --install ${due[console]:+&& tests/console/run --install}"
   start drivers tests/drivers/run --binary "$program"
-  start tools with_pytest_skips tests/tools/run --binary "$program"
+  # The tests of feeds wait longest, so they run beside the others.
+  feeds='standby or follow or changes'
+  start tools with_pytest_skips tests/tools/run --binary "$program" -k "not ($feeds)"
+  start feeds with_pytest_skips tests/tools/run --binary "$program" -k "$feeds"
 fi
 step cargo-tests with_summary cargo test --workspace --no-fail-fast
 record_pass "${changed_crates[@]}"
@@ -180,7 +183,7 @@ await drivers
 if is_next rustdoc; then step rustdoc documentation; fi
 if is_next fuzzing; then step fuzzing fuzzing; fi
 stop shipping-build
-for suite in tools console kubernetes; do await "$suite"; done
+for suite in tools feeds console kubernetes; do await "$suite"; done
 # Only now, when no other step competes with the threads of the counted node.
 [[ $tier != full ]] || step instructions benches/instructions/run
 [[ $tier != full ]] || step soak tests/soak/run --binary "$program" --duration 5m
