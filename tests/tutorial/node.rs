@@ -43,11 +43,12 @@ async fn a_node_on_the_new_engine_keeps_its_rows() {
     let log = node.log();
     let lacks = log.lines().find(|line| line.contains("lacks optional"));
     let lacks = lacks.expect(&log);
-    assert!(
-        lacks.contains("checkpoints") && lacks.contains("cache_bytes"),
-        "{lacks}"
-    );
-    assert!(!lacks.contains("persistence"), "{lacks}");
+    for gain in ["incremental repair", "write backpressure by tablet"] {
+        assert!(lacks.contains(gain), "{lacks}");
+    }
+    assert!(!lacks.contains("survives a restart"), "{lacks}");
+    // This engine has the default of every method, and the log names none of them.
+    assert!(!lacks.contains('_'), "{lacks}");
     // Twice, so that the second start finds the row in the engine and not in a log.
     for _ in 0..2 {
         let ended = node.terminate().await;

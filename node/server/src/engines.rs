@@ -9,14 +9,58 @@ use backend::{Engine, Error, Factory, Feature, GcHooks, Keyring, OpenOptions};
 
 use crate::error::{BootContext as _, BootError};
 
+/// What each feature gives an operator, since [`Feature::name`] speaks to the authors of engines.
+///
+/// The log separates these by commas, so they have none.
+const FEATURE_GAINS: &[(Feature, &str)] = &[
+    (Feature::Persistent, "data that survives a restart"),
+    (Feature::Checksums, "detection of damage"),
+    (Feature::Salvage, "flushes and repairs despite damage"),
+    (Feature::Resume, "recovery from a full disk during reads"),
+    (Feature::ReadsBesideInstalls, "reads while a flush syncs"),
+    (Feature::CompactionSteps, "pacing and pausing compactions"),
+    (Feature::Discards, "prompt freeing of dropped tables"),
+    (Feature::Checkpoints, "snapshots that link files"),
+    (Feature::FilterMemory, "a limit on filter memory"),
+    (Feature::Changes, "incremental repair"),
+    (Feature::Merge, "flushes that read no old rows"),
+    (Feature::Merge, "a default deadline for deleted data"),
+    (
+        Feature::Concurrency,
+        "flushes and compactions on each shard",
+    ),
+    (Feature::RangeOptions, "most storage options of tables"),
+    (Feature::Files, "moving tablets as files"),
+    (Feature::Pieces, "backups that read only new files"),
+    (Feature::Encryption, "encryption at rest"),
+];
+
+/// The same for each method that [`backend::default_methods`] can name.
+const METHOD_GAINS: &[(&str, &str)] = &[
+    ("approximate_size", "measured sizes of tablets"),
+    ("backlog_above", "write backpressure by tablet"),
+    ("cache_bytes", "lending unused block cache to the row cache"),
+    ("cache_inserted_bytes", "shrinking a full block cache"),
+    ("restricted_to", "repairs that pin only their own files"),
+    ("rewrite_backlog_bytes", "freeing a full disk file by file"),
+];
+
+fn missing_gains(factory: &dyn Factory, opened: &dyn Engine) -> Vec<&'static str> {
+    let (declared, defaults) = (factory.features(), backend::default_methods(opened));
+    let of_features = FEATURE_GAINS
+        .iter()
+        .filter_map(|(feature, gain)| (!declared.contains(feature)).then_some(*gain));
+    let of_methods = defaults.into_iter().map(|method| {
+        let known = METHOD_GAINS.iter().find(|(name, _)| *name == method);
+        known.map_or(method, |(_, gain)| *gain)
+    });
+    of_features.chain(of_methods).collect()
+}
+
 /// Logs what the node does without on its engine.
 pub(crate) fn log_missing(factory: &dyn Factory, opened: &dyn Engine) {
     let engine = factory.name();
-    let missing = Feature::ALL
-        .iter()
-        .filter(|feature| !feature.is_supported_by(factory));
-    let mut missing = Vec::from_iter(missing.map(|feature| feature.name()));
-    missing.extend(backend::default_methods(opened));
+    let missing = missing_gains(factory, opened);
     if missing.is_empty() {
         tracing::info!(engine, "the storage engine has every feature");
     } else {
@@ -154,6 +198,14 @@ mod tests {
             Ok(shared)
         });
         assert!(matches!(open(&*kept.unwrap()[1]), Err(Error::Closed)));
+    }
+
+    #[test]
+    fn the_log_has_words_for_each_feature() {
+        for feature in Feature::ALL {
+            let has_words = FEATURE_GAINS.iter().any(|(known, _)| known == feature);
+            assert!(has_words, "{feature:?}");
+        }
     }
 
     #[test]

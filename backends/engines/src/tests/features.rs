@@ -28,6 +28,7 @@ const DECLARED: &[(&str, &[Feature])] = &[
     ("Filter memory", &[FilterMemory]),
     ("Incremental repair", &[Changes]),
     ("A flush reads no", &[Merge]),
+    ("Deleted data", &[Merge]),
     ("Each shard flushes", &[Concurrency, Merge]),
     ("All table options", &[RangeOptions]),
     ("Tablets move", &[Files, Merge]),
@@ -52,6 +53,15 @@ const PROBED: &[(&str, Probe)] = &[
     }),
     ("A repair pins", |engine| {
         !default_methods(engine).contains(&"restricted_to")
+    }),
+    ("Write backpressure", |engine| {
+        !default_methods(engine).contains(&"backlog_above")
+    }),
+    ("The sizes of tablets", |engine| {
+        !default_methods(engine).contains(&"approximate_size")
+    }),
+    ("The block cache", |engine| {
+        engine.cache_bytes().is_some() && engine.cache_inserted_bytes().is_some()
     }),
 ];
 

@@ -225,12 +225,12 @@ options! {
         /// See `docs/operations/engines.md`.
         backend: String = "sstable".to_owned(), AtStart, default "the engine of the existing data, or else `sstable`";
         /// Encrypts the node's data at rest with the master key on the first line of this file. Keys on further lines only decrypt.
-        /// Only the engine `sstable` supports it. See `docs/operations/encryption.md`.
+        /// It needs an engine that encrypts, such as `sstable`. See `docs/operations/encryption.md`.
         encryption_key_file: Option<PathBuf> = None, AtStart, default "no encryption";
         /// As `encryption_key_file`, with a shell command that prints the keys within 30 s.
         encryption_key_command: Option<Secret> = None, AtStart, default "no encryption";
         /// Share of `memory` for Bloom filters. Above it, the filters that are used least for their size are dropped, and reads do without them.
-        /// Only the engines `sstable` and `lsm` support it.
+        /// It needs an engine that limits filter memory, such as `sstable` or `lsm`.
         components_memory_reclaim_threshold: Fraction = Fraction(0.2), Yes;
         /// Data center of this node.
         /// Cannot be changed once the node has data.
