@@ -55,6 +55,8 @@ def test_each_kind_of_write_has_its_shape(changes, cql, keyspace):
         "static": False,
         "before": None,
         "after": key | {"l": None, "m": {"1": "x"}, "position": 'é\n"', "u": None},
+        "preimage": "full",
+        "postimage": True,
         "delta": delta(set={"m": {"1": "x"}, "position": 'é\n"', "u": None}),
         "range": None,
         "write_time": 10,

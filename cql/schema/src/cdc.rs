@@ -20,6 +20,11 @@ pub const DELETED_PREFIX: &str = "cdc$deleted_";
 /// Begins the column with the deleted elements of a base column.
 pub const DELETED_ELEMENTS_PREFIX: &str = "cdc$deleted_elements_";
 
+/// The column of a feed that tells with which option `preimage` a change was logged.
+pub const PREIMAGE: &str = "cdc$preimage";
+/// The column of a feed that tells whether a write has a post-image.
+pub const POSTIMAGE: &str = "cdc$postimage";
+
 /// The column `cdc$stream_id` of a feed. In a log, this one and the next two are the primary key.
 pub const STREAM_ID: ColumnNumber = ColumnNumber(1);
 /// The column `cdc$time` of a feed.
@@ -110,10 +115,11 @@ pub fn log_table(base: &Table) -> Result<Option<Table>, SchemaError> {
 }
 
 /// The columns of `CHANGES(t)`: the position as the partition key, and those of the log as regular ones.
+/// With `all_columns`, it also has [`PREIMAGE`] and [`POSTIMAGE`].
 ///
 /// # Errors
 /// The log has as many columns as a table can have.
-pub fn feed_table(log: &Table) -> Result<Table, SchemaError> {
+pub fn feed_table(log: &Table, all_columns: bool) -> Result<Table, SchemaError> {
     let mut parts = log.to_parts();
     for (column, number) in parts
         .columns
@@ -121,6 +127,15 @@ pub fn feed_table(log: &Table) -> Result<Table, SchemaError> {
         .zip([STREAM_ID, TIME, BATCH_SEQ_NO])
     {
         (column.kind, column.number, column.position) = (ColumnKind::Regular, number, 0);
+    }
+    if all_columns {
+        for (name, ty) in [(PREIMAGE, CqlType::Text), (POSTIMAGE, CqlType::Boolean)] {
+            parts.columns.push(Column {
+                number: ColumnNumber(parts.next_column),
+                ..regular(name, ty)
+            });
+            parts.next_column = parts.next_column.saturating_add(1);
+        }
     }
     let name = match log.column("position") {
         None => "position",

@@ -94,7 +94,7 @@ ALTER TABLE t WITH cdc = {'enabled': true, 'preimage': 'full', 'ttl': 120};
 ALTER TABLE t WITH cdc = {'enabled': true};
 -- updated table $KS.t
 -- warning: the cdc option replaces all sub-options, so it has reset 'preimage' from full to false, 'ttl' from 120 to 86400; to keep a sub-option, name it
--- warning: the feed goes on with fewer images, and reports no gap; stop the readers that need them
+-- warning: the feed goes on with fewer images; readers that need them should check cdc$preimage and cdc$postimage, or run messina changes with --require
 # A copy has global, local and unique indexes of its own.
 CREATE INDEX ON t (e);
 -- updated table $KS.t

@@ -2,8 +2,10 @@
 
 use std::borrow::Cow;
 
-use cql_schema::cdc::{DELETED_ELEMENTS_PREFIX, DELETED_PREFIX, END_OF_BATCH, TTL};
-use cql_schema::{Column, ColumnKind, ColumnNumber, Preimage, Table};
+use cql_schema::cdc::{
+    DELETED_ELEMENTS_PREFIX, DELETED_PREFIX, END_OF_BATCH, POSTIMAGE, PREIMAGE, TTL,
+};
+use cql_schema::{CdcOptions, Column, ColumnKind, ColumnNumber, Preimage, Table};
 use cql_types::{
     CqlType, Seconds, TupleIter, compare, decode_bound, decode_clustering, key_component,
 };
@@ -45,6 +47,8 @@ pub(super) struct Expander<'t> {
     clustering: Vec<ColumnNumber>,
     /// Ascending by their numbers in the base table.
     columns: Vec<LoggedColumn<'t>>,
+    /// The columns [`PREIMAGE`] and [`POSTIMAGE`], which only a feed can have.
+    image_options: Option<(ColumnNumber, ColumnNumber)>,
 }
 
 /// The cells of a primary key.
@@ -69,8 +73,10 @@ impl<'t> Expander<'t> {
             });
         }
         columns.sort_unstable_by_key(|column| column.base.number);
+        let image_options = log.column(PREIMAGE).zip(log.column(POSTIMAGE));
         Ok(Self {
             base,
+            image_options: image_options.map(|(pre, post)| (pre.number, post.number)),
             partition_key: numbers(base.partition_key())?,
             clustering: numbers(base.clustering())?,
             columns,
@@ -110,12 +116,15 @@ impl<'t> Expander<'t> {
         }
         if update.deletion.is_some() {
             out.begin(Operation::PartitionDelete, &partition);
+            if self.clustering.is_empty() {
+                self.set_image_options(options, false, out);
+            }
         }
         for range in update.tombstones.iter() {
             self.add_range(&partition, range.start, range.end, out);
         }
         for (_, row, key, _) in &rows {
-            self.add_deltas(key, *row, options.keys_only, out)?;
+            self.add_deltas(key, *row, options, out)?;
         }
         for (name, row, key, old) in &rows {
             if options.postimage && has_content(*row) {
@@ -180,11 +189,12 @@ impl<'t> Expander<'t> {
         &self,
         key: &Key,
         row: RowRef<'_>,
-        keys_only: bool,
+        options: CdcOptions,
         out: &mut LogRows,
     ) -> Result<(), ExpandError> {
-        if keys_only || !has_content(row) {
+        if options.keys_only || !has_content(row) {
             out.begin(operation_of(row), key);
+            self.set_image_options(options, has_content(row), out);
             return Ok(());
         }
         let (mut shortest, mut longest) = (u32::MAX, 0);
@@ -192,10 +202,28 @@ impl<'t> Expander<'t> {
             (shortest, longest) = (shortest.min(ttl), longest.max(ttl))
         });
         if shortest == longest {
-            return self.add_delta(key, row, longest, out);
+            return self.add_delta(key, row, longest, options, out);
         }
         let mut parts = split_row(row, |_, ttl| ttl).into_iter();
-        parts.try_for_each(|(ttl, part)| self.add_delta(key, part.finish().as_ref(), ttl, out))
+        parts.try_for_each(|(ttl, part)| {
+            self.add_delta(key, part.finish().as_ref(), ttl, options, out)
+        })
+    }
+
+    /// Says in a delta which images its record has, since a missing pre-image would otherwise look like a new row.
+    fn set_image_options(&self, options: CdcOptions, is_write: bool, out: &mut LogRows) {
+        let Some((preimage, postimage)) = self.image_options else {
+            return;
+        };
+        let value = match options.preimage {
+            Preimage::Off => "false",
+            Preimage::Written => "true",
+            Preimage::Full => "full",
+        };
+        out.set(preimage, value.as_bytes());
+        if is_write {
+            out.set(postimage, &[options.postimage.into()]);
+        }
     }
 
     fn add_delta(
@@ -203,9 +231,11 @@ impl<'t> Expander<'t> {
         key: &Key,
         row: RowRef<'_>,
         ttl: u32,
+        options: CdcOptions,
         out: &mut LogRows,
     ) -> Result<(), ExpandError> {
         out.begin(operation_of(row), key);
+        self.set_image_options(options, has_content(row), out);
         if ttl != 0 {
             out.set(TTL, &i64::from(ttl).to_be_bytes());
         }

@@ -166,7 +166,7 @@ fn a_skipped_record_does_not_move_the_position_of_the_change_before_it() {
     stored.partitions.insert(original.key, original.update);
     let merged = stored.merge(RecordMerge::new(Slices::all(), Order::Forward, true, 9, 1));
     let (feed, mut page) = (
-        feed_table(&stored.log).unwrap(),
+        feed_table(&stored.log, false).unwrap(),
         FeedPage::new(start(&stored.base)),
     );
     page.add(
@@ -215,7 +215,7 @@ proptest! {
     #[test]
     fn a_feed_has_each_transaction_once_and_in_one_page(writes in writes(), limit in 1..100_u64) {
         let (stored, frontier) = (Stored::new(&writes), FeedKey::after(WriteTime(50)));
-        let (feed, mut position) = (feed_table(&stored.log).unwrap(), start(&stored.base));
+        let (feed, mut position) = (feed_table(&stored.log, true).unwrap(), start(&stored.base));
         let (mut found, mut times) = (Vec::new(), BTreeSet::new());
         while position.key < frontier {
             let slices = Slices::new([Slice { start: position.key.end(), end: frontier.end() }]);

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use cql_mutation::cdc::PositionError;
 use cql_schema::cdc::feed_table;
 use cql_schema::{KeyspaceKind, Table};
-use cql_syntax::{ComparisonOperator, Expr, ExprKind, Left, Relation, Select, Test};
+use cql_syntax::{
+    ComparisonOperator, Expr, ExprKind, Left, Literal, Relation, Select, Selectors, Test,
+};
 use cql_types::CqlType;
 
 use crate::compile::assignment::compile_part;
@@ -30,9 +32,12 @@ pub(super) fn table(select: &Select, scope: &Scope<'_>) -> Result<Arc<Table>, Pl
             scope.schema.base_of(base).name
         )
     };
+    // Programs read the columns of `*` by their indexes, so that gets new ones only if they ask.
+    let all_columns = matches!(select.selectors, Selectors::List(_))
+        || select.relations.iter().any(asks_for_all_columns);
     let log = base.active_cdc_log();
     match log.and_then(|log| scope.schema.table_by_id(log.table)) {
-        Some(log) => feed_table(log)
+        Some(log) => feed_table(log, all_columns)
             .map(Arc::new)
             .map_err(|error| invalid(error.to_string())),
         None if base.is_cdc_log() => Err(has_no_feed("a CDC log").help(use_base())),
@@ -41,6 +46,16 @@ pub(super) fn table(select: &Select, scope: &Scope<'_>) -> Result<Arc<Table>, Pl
         None if keyspace.kind != KeyspaceKind::User => Err(has_no_feed("a system table")),
         None => Err(invalid(PositionError::without_log(base).to_string())),
     }
+}
+
+/// Whether it is `all_columns = true`.
+fn asks_for_all_columns(relation: &Relation) -> bool {
+    let (Left::Column(name), Test::Compare(op, value)) = (&relation.left, &relation.test) else {
+        return false;
+    };
+    name.as_str() == "all_columns"
+        && op.node == ComparisonOperator::Equal
+        && matches!(value.kind, ExprKind::Literal(Literal::Boolean(true)))
 }
 
 /// The statement without its WHERE clause, which restricts no column.
@@ -78,7 +93,7 @@ impl FeedPlan {
             last_position: None,
             tokens: Vec::new(),
         };
-        for relation in relations {
+        for relation in relations.iter().filter(|one| !asks_for_all_columns(one)) {
             plan.restrict(relation, variables)?;
         }
         if plan.last_position.is_some() && !matches!(plan.position, Some(PositionTerm::Blob(_))) {

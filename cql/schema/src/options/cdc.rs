@@ -74,7 +74,7 @@ fn readers_warning(before: CdcOptions, after: CdcOptions) -> Option<String> {
         Some("a new 'delta' is a gap for all readers of the feed; begin again with a snapshot")
     } else {
         (loses_preimages || before.postimage && !after.postimage).then_some(
-            "the feed goes on with fewer images, and reports no gap; stop the readers that need them",
+            "the feed goes on with fewer images; readers that need them should check cdc$preimage and cdc$postimage, or run messina changes with --require",
         )
     };
     warning.map(str::to_owned)

@@ -6,6 +6,7 @@ mod cli;
 mod debezium;
 pub mod fuzz;
 mod identity;
+mod images;
 mod json;
 mod kafka;
 mod keyspace;

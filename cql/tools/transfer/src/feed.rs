@@ -24,6 +24,7 @@ use position::Position;
 /// An idle feed responds after half of this. Each further attempt has twice as long, and a smaller page.
 const TIMEOUT_SECONDS: u64 = 4;
 const GAP: &str = "The position";
+const UNKNOWN_CONDITION: &str = "This condition cannot be used with CHANGES";
 const ATTEMPTS: Retry = Retry(4);
 /// An eventually consistent feed stays 5 s behind a node's clock, and a write may be 2 s ahead of it.
 pub(crate) const EVENTUAL_LAG_MICROS: i64 = 7_000_000;
@@ -52,6 +53,18 @@ impl Feed<'_> {
 
     pub(crate) async fn page(&self, after: &Position) -> Result<Page, Fault> {
         self.read(&after.to_string(), after.clone()).await
+    }
+
+    /// A page whose changes tell with which images they were logged; `None` from a node of a release that cannot tell.
+    pub(crate) async fn page_with_image_options(
+        &self,
+        after: &Position,
+    ) -> Result<Option<Page>, Fault> {
+        let term = format!("{after} AND all_columns = true");
+        match self.read(&term, after.clone()).await {
+            Err(Fault::Permanent(error)) if error.0.contains(UNKNOWN_CONDITION) => Ok(None),
+            page => page.map(Some),
+        }
     }
 
     /// The changes up to a [frontier](Self::frontier). It does not wait, and has that position once it has them all.

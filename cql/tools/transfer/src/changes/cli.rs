@@ -21,6 +21,20 @@ pub(super) enum Format {
 }
 
 const FORMATS: [(&str, Format); 2] = [("json", Format::Json), ("debezium", Format::Debezium)];
+
+/// An image without which the command delivers no change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Required {
+    Preimage,
+    FullPreimage,
+    Postimage,
+}
+
+const IMAGES: [(&str, Required); 3] = [
+    ("preimage", Required::Preimage),
+    ("full-preimage", Required::FullPreimage),
+    ("postimage", Required::Postimage),
+];
 const LEVELS: [(&str, Consistency); 3] = [
     ("QUORUM", Consistency::Quorum),
     ("LOCAL_QUORUM", Consistency::LocalQuorum),
@@ -121,6 +135,14 @@ pub fn command() -> Command {
             switch("snapshot", "Begin with all rows of each table").conflicts_with("from"),
             switch("until-caught-up", "Exit after the changes made so far"),
             one_of(flag("format", "FORMAT", "The shape of a change"), &FORMATS),
+            flag(
+                "require",
+                "IMAGES",
+                "Fail at a change that was logged without these, between commas",
+            )
+            .action(ArgAction::Append)
+            .value_delimiter(',')
+            .value_parser(IMAGES.map(|(name, _)| name)),
             switch(
                 "heartbeats",
                 "Also print the position while nothing changes",
@@ -175,6 +197,7 @@ pub(super) struct Settings {
     pub(super) has_heartbeats: bool,
     pub(super) ends_when_caught_up: bool,
     pub(super) format: Format,
+    pub(super) required: Vec<Required>,
     pub(super) consistency: Consistency,
     pub(super) page_rows: i32,
     pub(super) retry_timeout: Duration,
@@ -217,6 +240,7 @@ impl Settings {
             has_heartbeats,
             ends_when_caught_up: matches.get_flag("until-caught-up"),
             format,
+            required: required(matches),
             consistency: chosen(matches, "consistency", &LEVELS),
             page_rows: *matches.get_one("page-size").expect("it has a default"),
             retry_timeout: fault::retry_timeout_of(matches),
@@ -229,6 +253,12 @@ impl Settings {
         options.topic = options.topic.replace(TABLE, table);
         Some(options)
     }
+}
+
+fn required(matches: &ArgMatches) -> Vec<Required> {
+    let given = matches.get_many::<String>("require").into_iter().flatten();
+    let images = given.filter_map(|given| IMAGES.iter().find(|(name, _)| given == name));
+    images.map(|(_, image)| *image).collect()
 }
 
 fn excluded(matches: &ArgMatches, keyspace: &str, has_table: bool) -> Result<Vec<String>, Error> {

@@ -63,6 +63,7 @@ pub(super) fn envelope(table: &Table, change: &Change, now: i64) -> String {
             out.text("txId", json::transaction(change).as_deref());
             out.raw("range", json::range(table, change));
             out.raw("ttl", change.ttl);
+            json::image_options(change, out);
         });
         out.text("op", op);
         times(out, now);

@@ -4,7 +4,7 @@ use std::fmt::{Display, Write as _};
 
 use cql_types::{CqlType, TupleIter};
 
-use crate::feed::change::{Change, Delta, Image, Operation};
+use crate::feed::change::{Change, Delta, Image, Operation, Preimage};
 use crate::feed::layout::{removed_fields, removed_type, value_type};
 use crate::feed::position::Position;
 use crate::table::{Column, Table, joined};
@@ -69,6 +69,7 @@ pub(super) fn line(table: &Table, change: &Change) -> String {
         out.raw("static", Some(change.is_static));
         out.raw("before", row(table, change, change.before.as_ref()));
         out.raw("after", row(table, change, change.after.as_ref()));
+        image_options(change, out);
         out.raw("delta", has_delta.then(|| delta(table, &change.deltas)));
         out.raw("range", range(table, change));
         out.raw("write_time", change.write_time);
@@ -79,6 +80,11 @@ pub(super) fn line(table: &Table, change: &Change) -> String {
             change.position.as_ref().map(Position::to_string).as_deref(),
         );
     })
+}
+
+pub(super) fn image_options(change: &Change, out: &mut Object) {
+    out.text("preimage", change.preimage.map(Preimage::as_str));
+    out.raw("postimage", change.postimage);
 }
 
 /// It names its table if the command follows several.

@@ -11,7 +11,7 @@ use super::identity::{Tables, has_name};
 use super::output::{Output, Printer};
 use super::state::{Saved, State};
 use super::verify::{self, Verifier, scanned};
-use super::{debezium, json, start};
+use super::{debezium, images, json, start};
 use crate::error::{Error, warn};
 use crate::fault::{Backoff, Fault};
 use crate::feed::Feed;
@@ -309,11 +309,13 @@ impl<'a> Reader<'a> {
             Format::Debezium => Some(Verifier::new(&feed).await?),
             Format::Json => None,
         };
-        let mut page = feed.page(&self.saved.position).await?;
+        let mut page = images::page(&feed, &self.saved.position, &settings.required).await?;
         loop {
             let is_last = self.end.is_some_and(|end| page.reaches(end));
             let position = page.position.clone();
-            let next = OptionFuture::from((!is_last).then(|| feed.page(&position)));
+            let next = OptionFuture::from(
+                (!is_last).then(|| images::page(&feed, &position, &settings.required)),
+            );
             let delivery = self.deliver(&source.table, verifier.as_ref(), page, is_last);
             let (next, delivered) = join(next, delivery).await;
             delivered?;

@@ -29,6 +29,29 @@ pub(crate) struct RangeBound {
 /// Columns outside the key with their values.
 pub(crate) type Image = Vec<(usize, Option<Vec<u8>>)>;
 
+/// The option `preimage` with which a change was logged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Preimage {
+    Off,
+    Written,
+    Full,
+}
+
+impl Preimage {
+    pub(crate) fn parse(text: &[u8]) -> Option<Self> {
+        let mut all = [Self::Off, Self::Written, Self::Full].into_iter();
+        all.find(|one| one.as_str().as_bytes() == text)
+    }
+
+    pub(crate) const fn as_str(self) -> &'static str {
+        match self {
+            Self::Off => "false",
+            Self::Written => "true",
+            Self::Full => "full",
+        }
+    }
+}
+
 /// What was written to a column. Values with elements are valid.
 #[derive(Debug)]
 pub(crate) struct Delta {
@@ -49,6 +72,9 @@ pub(crate) struct Change {
     pub(crate) is_static: bool,
     pub(crate) before: Option<Image>,
     pub(crate) after: Option<Image>,
+    /// With which images it was logged; `None` if its kind has no such image, or the feed has not told.
+    pub(crate) preimage: Option<Preimage>,
+    pub(crate) postimage: Option<bool>,
     pub(crate) deltas: Vec<Delta>,
     /// In microseconds. Only a snapshot may lack it.
     pub(crate) write_time: Option<i64>,

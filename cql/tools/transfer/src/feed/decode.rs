@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use cql_types::{CqlType, MapIter, Uuid, timeuuid_micros, validate};
 
-use super::change::{Change, Delta, Image, Operation, Page, RangeBound};
+use super::change::{Change, Delta, Image, Operation, Page, Preimage, RangeBound};
 use super::layout::{Layout, removed_type, value_type};
 use super::position::Position;
 use crate::error::Error;
@@ -161,10 +161,13 @@ impl<'a> Decoder<'a> {
             _ => return None,
         };
         let id = Uuid::from_slice(value(row, layout.time)?).ok()?;
+        let [preimage, postimage] = [layout.preimage, layout.postimage].map(|at| value(row, at?));
         self.add_change(Change {
             operation,
             key,
             is_static: !is_row && [INSERT, UPDATE].contains(&code),
+            preimage: preimage.and_then(Preimage::parse),
+            postimage: postimage.map(|flag| *flag == [1]),
             deltas,
             write_time: Some(timeuuid_micros(&id)?),
             ttl: value(row, layout.ttl).and_then(bigint),

@@ -21,6 +21,9 @@ pub(crate) struct Layout<'a> {
     pub(crate) time: usize,
     pub(crate) end_of_batch: usize,
     pub(crate) ttl: usize,
+    /// A feed has these two only on request.
+    pub(crate) preimage: Option<usize>,
+    pub(crate) postimage: Option<usize>,
     /// For each column of the table.
     pub(crate) places: Vec<Place>,
 }
@@ -59,6 +62,8 @@ impl<'a> Layout<'a> {
             time: at("cdc$time")?,
             end_of_batch: at("cdc$end_of_batch")?,
             ttl: at("cdc$ttl")?,
+            preimage: at("cdc$preimage"),
+            postimage: at("cdc$postimage"),
             places: places.collect::<Option<_>>()?,
         })
     }
