@@ -115,11 +115,11 @@ slow_check() {
 slow_check rustdoc '*/src/*.rs' '*.tables'
 slow_check packages node/server/{packaging,pyproject.toml,build.rs} '*Cargo.toml' Cargo.lock tests/packages
 mapfile -t fuzzed < <(git grep -lE '(fn|mod) fuzz' -- '*/src/*.rs')
-slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' "${fuzzed[@]}" 'cql/*/src/*' schema-dsl/{src,compiler/src} node/metadata/auth/src node/base/{config,rpc,tls}/src \
+slow_check fuzzing tests/fuzz Cargo.lock '*fuzz*.rs' "${fuzzed[@]}" 'cql/*/src/*' schema-dsl/{src,compiler/src,plan/src} node/metadata/auth/src node/base/{config,rpc,tls}/src \
   node/rest/api-types/src/{credentials,reports}.rs node/metadata/cluster/src/restore_marker.rs 'node/*/src/'{engine/compression,format,fuzz,message}'*'
 slow_check console tests/console node/rest node/server/packaging/{monitoring,python} \
   node/services/{maintenance,monitor} 'node/*/src/admin*' node/server/src/boot/admin.rs docs/reference/metrics.md
-slow_check clients tests/clients schema-dsl/{templates,src,compiler/src} node/server/packaging/python
+slow_check clients tests/clients schema-dsl/{templates,src,compiler/src,plan/src} node/server/packaging/python
 slow_check s3 tests/{s3,run_nodes.py} node/server/packaging/python Cargo.lock node/tools/backup node/backup node/metadata/cluster/src/{hex_id,restore_marker}.rs \
   tests/cluster/{backup/random_times,timed_journal}.rs node/tools/nodetool/src/{client,http_client,remote}.rs
 if [[ -v due[s3] ]] && ! has micromamba && ! has weed; then

@@ -16,7 +16,7 @@
 //! ```
 //!
 //! `plan` and `breaking` share one comparison, `diff`. The stages from `lex` to `codegen`, with `fmt` and `breaking`, are the crate `schema-compiler`, which is all that a
-//! build script needs. This crate re-exports them and adds the tools.
+//! build script needs. `cql`, `import` and `plan` are the crate `schema-plan`. This crate re-exports both and adds the other tools.
 //!
 //! Every stage returns `(T, Vec<Diagnostic>)`: what it understood, and everything it found wrong.
 //! Nothing stops at the first error, and a bad file never stops the checking of a good one.
@@ -29,18 +29,12 @@
 //!
 //! Cost: everything is linear in the text; a hundred tables take a few milliseconds.
 
-pub mod cql;
-
 pub mod doc;
 
 #[cfg(feature = "generate")]
 pub mod generate;
 
 pub mod graph;
-
-pub mod import;
-
-pub mod plan;
 
 pub mod statements;
 
@@ -69,3 +63,6 @@ pub use schema_compiler::{
     Diagnostic, Severity, Sources, ast, breaking, build, check, codegen, codes, definition,
     diagnostic, fmt, lex, model, names, options, parse, source,
 };
+
+#[doc(inline)]
+pub use schema_plan::{cql, import, plan};

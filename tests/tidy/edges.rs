@@ -43,6 +43,7 @@ const WRAPPED_LIBRARIES: &[(&str, &str)] = &[
     ("rskafka", "cql/tools/environment"),
     ("moka", "node/requests/query"),
     ("ciborium", "node/base/rpc"),
+    ("minijinja", "schema-dsl"),
 ];
 
 /// The folder of the client tools, which are the only crates of `cql/` that are not pure.
@@ -199,6 +200,28 @@ pub(crate) fn leaked_libraries(tree: &Tree) -> Vec<String> {
                         manifest.path, dependency.line
                     ));
                 }
+            }
+        }
+    }
+    findings
+}
+
+/// Only the program may need the crate with the templates of typed clients, whatever the table allows. To leave out
+/// the feature `generate` is not enough, because cargo builds a crate once with the features of all its users.
+pub(crate) fn users_of_templates(tree: &Tree) -> Vec<String> {
+    let is_library =
+        |file: &&File| !file.path.starts_with("tests/") && folder(file) != "node/server";
+    let mut findings = Vec::new();
+    for manifest in tree.manifests().filter(is_library) {
+        for Dependency {
+            name, line, dev, ..
+        } in dependencies(manifest)
+        {
+            if name == "schema-dsl" && !dev {
+                findings.push(format!(
+                    "{}:{line}: each edit of a template would build this crate again; use schema-compiler or schema-plan",
+                    manifest.path
+                ));
             }
         }
     }

@@ -69,6 +69,11 @@ fn only_the_tools_of_cql_use_tokio() {
 }
 
 #[test]
+fn no_library_depends_on_the_templates_of_clients() {
+    check(edges::users_of_templates);
+}
+
+#[test]
 fn wrapped_libraries_are_named_by_one_crate() {
     check(edges::leaked_libraries);
 }

@@ -25,7 +25,7 @@ mod tests;
 use std::cell::Cell;
 
 use cql_types::Uuid;
-use schema_dsl::definition::Table as Declared;
+use schema_plan::definition::Table as Declared;
 
 use crate::declaration::Declaration;
 use crate::error::Error;

@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::slice;
 use std::time::Duration;
 
-use schema_dsl::plan::{Product, Server};
+use schema_plan::plan::{Product, Server};
 
 use super::attempts::{Attempts, Step};
 use super::builds::Built;

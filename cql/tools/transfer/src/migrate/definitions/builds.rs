@@ -5,8 +5,8 @@ use std::fmt;
 use std::time::Duration;
 
 use cql_client::quote_table;
-use schema_dsl::definition::Table;
-use schema_dsl::plan::percent_of_ring;
+use schema_plan::definition::Table;
+use schema_plan::plan::percent_of_ring;
 use scylla::value::CqlValue;
 
 use super::node::{Node, unless_refused};

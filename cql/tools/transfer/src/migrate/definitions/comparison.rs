@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use cql_client::quote_identifier;
-use schema_dsl::model::FunctionKind;
-use schema_dsl::plan::{Live, Product, Server};
+use schema_plan::model::FunctionKind;
+use schema_plan::plan::{Live, Product, Server};
 
 use super::builds::{self, Build, Kind};
 use super::findings::{self, Finding, Target, Weight};

@@ -1,12 +1,12 @@
 //! How the definitions of the target differ from those of the source, and how much that matters.
 
-use schema_dsl::cql;
-use schema_dsl::definition::{Column, Table, signature};
-use schema_dsl::diff::{self, Change, Context, Difference, Owner};
-use schema_dsl::model::{AnnotationKind, Constraint, Index};
-use schema_dsl::names::{self, qualified};
-use schema_dsl::options::{OptionSpec, OptionValue};
-use schema_dsl::plan::{self, Live, Product, Server};
+use schema_plan::cql;
+use schema_plan::definition::{Column, Table, signature};
+use schema_plan::diff::{self, Change, Context, Difference, Owner};
+use schema_plan::model::{AnnotationKind, Constraint, Index};
+use schema_plan::names::{self, qualified};
+use schema_plan::options::{OptionSpec, OptionValue};
+use schema_plan::plan::{self, Live, Product, Server};
 
 use super::options;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use cql_client::quote_identifier;
-use schema_dsl::definition::Column;
+use schema_plan::definition::Column;
 use serde::{Deserialize, Serialize};
 
 use super::options::{self, Hashes};

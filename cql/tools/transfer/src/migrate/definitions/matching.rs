@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use schema_dsl::plan::Product;
+use schema_plan::plan::Product;
 
 use super::link::{Columns, Link, misfit};
 use super::snapshot::{Side, Snapshot, StoredTable};

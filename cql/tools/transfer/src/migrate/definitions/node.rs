@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cql_client::quote_literal;
 use cql_types::{Uuid, timeuuid_micros};
 use futures_util::future::join_all;
-use schema_dsl::plan::{Product, Server};
+use schema_plan::plan::{Product, Server};
 use scylla::deserialize::row::DeserializeRow;
 use scylla::policies::load_balancing::{NodeIdentifier, SingleTargetLoadBalancingPolicy};
 use scylla::statement::Statement;

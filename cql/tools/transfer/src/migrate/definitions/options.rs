@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use schema_dsl::cql;
-use schema_dsl::model::Index;
-use schema_dsl::options::{
+use schema_plan::cql;
+use schema_plan::model::Index;
+use schema_plan::options::{
     CdcOptions, OPTIONS, OptionSpec, OptionValue, Options, effective, is_same, without_defaults,
 };
-use schema_dsl::plan::Product;
+use schema_plan::plan::Product;
 use xxhash_rust::xxh3::xxh3_64;
 
 pub(super) const MODE: &str = "transactional_mode";

@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cql_client::described::tokens;
-use schema_dsl::ast::Role;
-use schema_dsl::definition::{Schema, Table};
-use schema_dsl::diff::{self, Change, Context};
-use schema_dsl::model::{FunctionKind, View};
-use schema_dsl::names::{cql, qualified};
-use schema_dsl::options::CdcOptions;
-use schema_dsl::plan::{self, Live, Plan, Product, Server};
+use schema_plan::ast::Role;
+use schema_plan::definition::{Schema, Table};
+use schema_plan::diff::{self, Change, Context};
+use schema_plan::model::{FunctionKind, View};
+use schema_plan::names::{cql, qualified};
+use schema_plan::options::CdcOptions;
+use schema_plan::plan::{self, Live, Plan, Product, Server};
 
 use super::attempts::Step;
 use super::builds::{Built, Kind};

@@ -7,10 +7,10 @@ use cql_client::described::statements;
 use cql_client::{quote_identifier, quote_table};
 use cql_schema::TransactionalMode;
 use cql_types::{CqlType, UdtType, Uuid, parse_type};
-use schema_dsl::ast::{Order, Role};
-use schema_dsl::definition::{Schema, Table, Type};
-use schema_dsl::plan::{Live, Product, Server};
-use schema_dsl::{Severity, Sources, codes};
+use schema_plan::ast::{Order, Role};
+use schema_plan::definition::{Schema, Table, Type};
+use schema_plan::plan::{Live, Product, Server};
+use schema_plan::{Severity, Sources, codes};
 use scylla::value::{CqlTimestamp, CqlValue};
 
 use super::node::{self, Node, unless_refused};

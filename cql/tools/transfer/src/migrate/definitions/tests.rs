@@ -6,7 +6,7 @@ use cql_plan::apply_ddl;
 use cql_schema::{DataCenter, DryRun, Internals, Schema, describe_keyspace};
 use cql_types::Uuid;
 use rstest::rstest;
-use schema_dsl::plan::{Product, Server};
+use schema_plan::plan::{Product, Server};
 
 use super::Definition;
 use super::align::{Aligned, missing};

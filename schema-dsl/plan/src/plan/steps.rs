@@ -50,7 +50,8 @@ pub enum Task {
 }
 
 impl Task {
-    pub(crate) fn index(table: &Table, index: &Index) -> Self {
+    #[doc(hidden)]
+    pub fn index(table: &Table, index: &Index) -> Self {
         Self::Index {
             keyspace: table.keyspace.clone(),
             table: table.name.clone(),

@@ -38,7 +38,8 @@ pub fn statements(model: &Model) -> String {
 }
 
 /// CREATE KEYSPACE. In all these functions, `guard` is empty or `IF NOT EXISTS ` and the semicolon is left out.
-pub(crate) fn keyspace(keyspace: &Keyspace, guard: &str) -> String {
+#[doc(hidden)]
+pub fn keyspace(keyspace: &Keyspace, guard: &str) -> String {
     let mut properties = vec![format!("replication = {}", map(&keyspace.replication))];
     if !keyspace.durable_writes {
         properties.push("durable_writes = false".to_owned());
@@ -146,7 +147,8 @@ pub fn annotated(target: &Annotated) -> String {
     }
 }
 
-pub(crate) fn table(table: &Table, guard: &str) -> String {
+#[doc(hidden)]
+pub fn table(table: &Table, guard: &str) -> String {
     let mut out = format!(
         "CREATE TABLE {guard}{} (\n",
         qualified(&table.keyspace, &table.name)
