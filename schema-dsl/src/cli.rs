@@ -111,7 +111,7 @@ pub fn command() -> Command {
                     .default_value(Category::Wire.word())
                     .help("Fail on changes of this category or a more severe one"),
                 flag("frozen").help(
-                    "Also fail on any change of the generated Rust types, such as a new field",
+                    "Also fail on any change of the types that `rust` generates, such as a new field; raises the level `disk` or `wire` to `api`",
                 ),
             ]),
             Command::new("lsp")
@@ -520,8 +520,9 @@ fn compare(arguments: &ArgMatches, console: &mut Console<'_>) -> io::Result<Outc
     let Some((sources, old, new)) = versions(arguments, console)? else {
         return Ok(Outcome::Impossible);
     };
-    let level = *required(arguments, "level");
+    let mut level: Category = *required(arguments, "level");
     let mut findings = if arguments.get_flag("frozen") {
+        level = level.max(Category::Api);
         breaking::compare_frozen(&old, &new, level)
     } else {
         breaking::compare(&old, &new, level)

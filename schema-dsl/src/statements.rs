@@ -29,7 +29,7 @@ pub use breaking::{broken, compare};
 pub use planner::Planner;
 pub use results::can_read_null;
 pub use typed::{Column, Kind, Mistake, Parameter, Rows, Typed};
-pub use types::type_under_mask;
+pub use types::{differs_from_raw, mask_leaves_type, without_enums};
 
 /// Parses and checks all files, with the CQL of their statements; the model holds everything that could be understood.
 pub fn compile(sources: &Sources) -> (Model, Vec<Diagnostic>) {

@@ -128,7 +128,7 @@ codes! {
     B213 "WIRE: a table or column was renamed"
         "Its data stays, but statements that use the former name fail.\n\
          Deploy the clients together with the rename, and check with `--level disk`."
-    B214 "WIRE: a declared statement breaks"
+    B214 "WIRE: a declared or generated statement breaks"
         "Applications that were built from the older files still run it. With the new schema it fails, takes or returns\n\
          other types, begins to scan or filter, or is no longer idempotent.\n\
          Deploy applications that no longer need it first, and change the schema afterwards."
@@ -161,7 +161,7 @@ codes! {
          Restore the declaration, and put what is new into an `@extension` column or a new table."
     B310 "API: a statement was removed, or has other parameters or results"
         "Code that calls its generated function must change, or may no longer repeat it.\n\
-         Change the callers in the same commit; this fails only with `--level api` or `--level doc`."
+         Change the callers in the same commit; this fails only with `--level api`, `--level doc` or `--frozen`."
     B401 "DOC: documentation was removed"
         "It also disappears from `system_schema.tables.comment`.\n\
          Restore it, or replace it."

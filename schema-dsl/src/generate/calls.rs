@@ -9,7 +9,7 @@ use crate::model::{
 };
 use crate::names::{cql, qualified};
 use crate::source::Span;
-use crate::statements::{Kind, Planner, Rows, Typed, can_read_null, type_under_mask};
+use crate::statements::{Kind, Planner, Rows, Typed, can_read_null, mask_leaves_type};
 
 /// The enum of that column of a feed. No enum of the files can have this name.
 pub(super) const OPERATION: &str = "cdc$operation";
@@ -27,6 +27,8 @@ pub(super) struct Member {
     pub(super) may_be_unset: bool,
     /// Can it be a user type of which any fields are missing, as in a change that wrote only some?
     pub(super) is_partial: bool,
+    /// Can it hold, at any depth, a value that its enum lacks or a user type with missing fields, as under a mask?
+    pub(super) is_raw: bool,
     pub(super) span: Span,
 }
 
@@ -39,6 +41,7 @@ impl Member {
             is_nullable,
             may_be_unset: false,
             is_partial: false,
+            is_raw: false,
             span,
         }
     }
@@ -169,9 +172,11 @@ fn declared(model: &Model, statement: &Statement, typed: Typed) -> Call {
     let has_row = applied.is_none() || typed.rows != Rows::Many;
     let columns = typed.columns.into_iter().enumerate();
     let columns = columns.filter(|(index, _)| has_row && Some(*index) != applied);
-    let columns = Vec::from_iter(
-        columns.map(|(index, one)| (index, Member::new(&one.name, one.ty, one.is_nullable, span))),
-    );
+    let columns = Vec::from_iter(columns.map(|(index, one)| {
+        let mut member = Member::new(&one.name, one.ty, one.is_nullable, span);
+        member.is_raw = one.is_raw;
+        (index, member)
+    }));
     let parameters = typed.parameters.into_iter().map(|one| Member {
         may_be_unset: one.may_be_unset,
         ..Member::new(&one.name, one.ty, one.is_nullable, span)
@@ -225,14 +230,6 @@ impl<'a> TableCalls<'a> {
             .chain(cells.filter(|column| matches!(column.role, Role::Static | Role::Regular)))
     }
 
-    /// The columns with the types that a read can return.
-    fn read_columns(&self) -> Vec<Column> {
-        Vec::from_iter(self.columns().map(|column| Column {
-            ty: type_under_mask(self.model, column).unwrap_or_else(|| column.ty.clone()),
-            ..column.clone()
-        }))
-    }
-
     fn key(&self) -> impl Iterator<Item = &'a Column> + use<'a> {
         let table = self.table;
         table
@@ -269,9 +266,10 @@ impl<'a> TableCalls<'a> {
     }
 
     fn get(&self) -> Call {
-        let columns = Vec::from_iter(self.read_columns().iter().map(|column| {
+        let columns = Vec::from_iter(self.columns().map(|column| {
             let mut member = Member::of(column);
             member.is_nullable |= can_read_null(column);
+            member.is_raw = mask_leaves_type(self.model, column);
             member
         }));
         let head = format!("SELECT {}", listed(&columns));
@@ -336,7 +334,7 @@ impl<'a> TableCalls<'a> {
             self.native("cdc$ttl", Native::BigInt, true)
                 .documented("The TTL of the written values, in seconds."),
         ];
-        columns.extend(self.read_columns().iter().flat_map(logged));
+        columns.extend(self.columns().flat_map(|one| logged(self.model, one)));
         let cql = format!(
             "SELECT {} AS \"cdc$position\", {} FROM CHANGES({}) WHERE position > ? USING TIMEOUT {FEED_TIMEOUT}",
             self.position_column(),
@@ -388,9 +386,11 @@ fn listed(members: &[Member]) -> String {
 }
 
 /// The columns that a feed has for a column of its table.
-fn logged(column: &Column) -> Vec<Member> {
-    let member =
-        |prefix: &str, ty| Member::new(&format!("{prefix}{}", column.name), ty, true, column.span);
+fn logged(model: &Model, column: &Column) -> Vec<Member> {
+    let member = |prefix: &str, ty| Member {
+        is_raw: mask_leaves_type(model, column),
+        ..Member::new(&format!("{prefix}{}", column.name), ty, true, column.span)
+    };
     let time = || Box::new(Type::Native(Native::TimeUuid));
     let mut value = member("", column.ty.clone()).documented(&column.doc);
     let element_key = match &column.ty {

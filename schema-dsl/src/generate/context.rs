@@ -11,6 +11,7 @@ use crate::codes;
 use crate::diagnostic::Diagnostic;
 use crate::model::{Enum, Fields, Model, Stored, Type};
 use crate::source::Span;
+use crate::statements::{differs_from_raw, without_enums};
 
 /// The variables of the main template, and the names that they have taken.
 pub(super) fn build(
@@ -31,7 +32,7 @@ pub(super) fn build(
         builder.enumeration(one)?;
     }
     for one in model.tuples.iter().chain(&model.user_types) {
-        builder.declared_record(one, false)?;
+        builder.declared_record(one, Variant::Declared)?;
     }
     let statements = calls.iter().map(|call| builder.statement(call));
     let statements = statements.collect::<Result<Vec<_>, _>>()?;
@@ -42,6 +43,16 @@ pub(super) fn build(
         kinds => Value::from_iter(builder.kinds),
     };
     Ok((values, builder.scopes))
+}
+
+/// Which of the records that stand for one declaration.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Variant {
+    Declared,
+    /// Each field of the user type is optional.
+    Delta,
+    /// At any depth, enums are as they are stored, and the fields of user types are optional.
+    Raw,
 }
 
 /// What a record has beside its fields.
@@ -149,8 +160,7 @@ impl Builder<'_> {
     }
 
     /// The type of a user type or a named tuple.
-    fn declared_record(&mut self, ty: &Fields, is_partial: bool) -> Result<Value, Error> {
-        let is_partial = is_partial && ty.fields.iter().any(|field| !field.optional);
+    fn declared_record(&mut self, ty: &Fields, variant: Variant) -> Result<Value, Error> {
         let (kind, mut what, mut words, cql) = match &ty.keyspace {
             Some(keyspace) => {
                 let all = self.model.user_types.iter();
@@ -169,9 +179,17 @@ impl Builder<'_> {
                 )
             }
         };
-        if is_partial {
-            what = format!("the written fields of {what}");
-            words.push_str(" delta");
+        let mut doc = "";
+        match variant {
+            Variant::Declared => doc = &ty.doc,
+            Variant::Delta => {
+                what = format!("the written fields of {what}");
+                words.push_str(" delta");
+            }
+            Variant::Raw => {
+                what = format!("the raw form of {what}");
+                words.push_str(" raw");
+            }
         }
         if let Some(known) = self.declared.get(&what) {
             return Ok(known.clone());
@@ -181,13 +199,15 @@ impl Builder<'_> {
             kind,
             name: self.type_name(&words, origin),
             origin,
-            doc: documentation(if is_partial { "" } else { &ty.doc }, &what),
+            doc: documentation(doc, &what),
             cql,
             declaration: Some(ty),
             span: ty.span,
         };
+        let is_partial = variant != Variant::Declared && ty.keyspace.is_some();
         let fields = ty.fields.iter().map(|field| Member {
             doc: field.doc.clone(),
+            is_raw: variant == Variant::Raw,
             ..Member::new(
                 &field.name,
                 field.ty.clone(),
@@ -263,7 +283,7 @@ impl Builder<'_> {
                 },
             }
         }));
-        let base = vec![self.ty(&Type::Native(one.base), one.span)?];
+        let base = vec![self.ty(&Type::Native(one.base), false, one.span)?];
         let members = [("name", Value::from(&name))];
         let ty = self.node("enum", one.base.name(), base, &members, one.span)?;
         let doc = documentation(&one.doc, &what);
@@ -275,15 +295,20 @@ impl Builder<'_> {
     }
 
     fn member_type(&mut self, member: &Member) -> Result<Value, Error> {
-        if let Type::User { keyspace, name, .. } = &member.ty
-            && let Some(declared) = self.model.user_type(keyspace, name)
-        {
-            return self.declared_record(declared, member.is_partial);
+        if member.is_raw {
+            return self.ty(&without_enums(self.model, &member.ty), true, member.span);
         }
-        self.ty(&member.ty, member.span)
+        if member.is_partial
+            && let Type::User { keyspace, name, .. } = &member.ty
+            && let Some(declared) = self.model.user_type(keyspace, name)
+            && declared.fields.iter().any(|field| !field.optional)
+        {
+            return self.declared_record(declared, Variant::Delta);
+        }
+        self.ty(&member.ty, false, member.span)
     }
 
-    fn ty(&mut self, ty: &Type, span: Span) -> Result<Value, Error> {
+    fn ty(&mut self, ty: &Type, is_raw: bool, span: Span) -> Result<Value, Error> {
         let (model, mut members) = (self.model, Vec::new());
         let declaration = match ty {
             Type::User { keyspace, name, .. } => model.user_type(keyspace, name),
@@ -291,7 +316,12 @@ impl Builder<'_> {
             _ => None,
         };
         if let Some(declaration) = declaration {
-            return self.declared_record(declaration, false);
+            let variant = if is_raw && differs_from_raw(model, ty) {
+                Variant::Raw
+            } else {
+                Variant::Declared
+            };
+            return self.declared_record(declaration, variant);
         }
         let kind = match ty {
             Type::Native(native) => native.name(),
@@ -311,7 +341,10 @@ impl Builder<'_> {
             }
             Type::User { .. } | Type::Record(_) | Type::Unknown => "unknown",
         };
-        let arguments = ty.children().into_iter().map(|child| self.ty(child, span));
+        let arguments = ty
+            .children()
+            .into_iter()
+            .map(|child| self.ty(child, is_raw, span));
         let arguments = arguments.collect::<Result<_, _>>()?;
         self.node(kind, &model.cql_type(ty), arguments, &members, span)
     }

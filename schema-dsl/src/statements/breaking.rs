@@ -8,9 +8,9 @@ use crate::codes;
 use crate::diagnostic::{self, Diagnostic, Severity};
 use crate::model::{Model, Statement, Type};
 
-/// The statements of `old` that break on the tables of `new`.
+/// The statements of `old` that break on the tables of `new`: the declared ones, and the writes of typed clients.
 pub fn broken(old: &Model, new: &Model, severity: Severity) -> Vec<Diagnostic> {
-    each_typed(old, new, |statement, before, planner| {
+    let mut found = each_typed(old, new, |statement, before, planner| {
         let how = match planner.type_cql(&statement.keyspace, &before.cql) {
             Ok(mut after) => {
                 after.is_idempotent |= statement.idempotent.is_some();
@@ -23,7 +23,21 @@ pub fn broken(old: &Model, new: &Model, severity: Severity) -> Vec<Diagnostic> {
             "deploy applications that no longer need it first, and change the schema afterwards";
         let finding = Diagnostic::new(severity, codes::B214, statement.span, message);
         Some(finding.label("as it was declared before").help(help))
-    })
+    });
+    found.extend(old.tables.iter().filter_map(|was| {
+        let is = new.table(&was.keyspace, &was.name)?;
+        // A keyspace cannot change its consistency, which is a finding of its own.
+        let is_converted = is.options.transactional_mode().is_some() && !old.is_strongly_consistent(was);
+        is_converted.then(|| {
+            let message = format!(
+                "WIRE: the generated writes of `{}` are no longer idempotent, but drivers still retry them",
+                is.full_name()
+            );
+            let help = "if you use typed clients, generate them from the new files and deploy them before you convert the table";
+            Diagnostic::new(severity, codes::B214, is.span, message).label("now strongly consistent").help(help)
+        })
+    }));
+    found
 }
 
 /// [`broken`], and the statements whose callers must change. Findings of `level` and above are errors, the others notes.
@@ -41,7 +55,7 @@ pub fn compare(old: &Model, new: &Model, level: Category) -> Vec<Diagnostic> {
         let finding = |span, how: &str| {
             let message = format!("API: the statement `{name}` {how}");
             Diagnostic::new(severity(Category::Api), codes::B310, span, message)
-                .help("change the callers in the same commit; this fails only with `--level api` or `--level doc`")
+                .help("change the callers in the same commit; this fails only with `--level api`, `--level doc` or `--frozen`")
         };
         let Some(now) = new.statements.iter().find(|one| one.full_name() == name) else {
             return Some(finding(statement.span, "was removed").label("previously here"));
@@ -107,7 +121,14 @@ fn interface_change(before: &Typed, after: &Typed) -> Option<&'static str> {
             (one.name.clone(), ty, one.is_nullable, one.may_be_unset)
         }))
     };
-    let column = |one: &Column| (one.name.clone(), types::text(&one.ty), one.is_nullable);
+    let column = |one: &Column| {
+        (
+            one.name.clone(),
+            types::text(&one.ty),
+            one.is_nullable,
+            one.is_raw,
+        )
+    };
     let is_kept = |was: &Column| after.columns.iter().any(|now| column(now) == column(was));
     let is_conditional = |typed: &Typed| typed.kind == Kind::Conditional;
     if parameters(before) != parameters(after) {

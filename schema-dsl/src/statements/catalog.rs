@@ -131,8 +131,8 @@ impl<'a> Scope<'a> {
 
     pub(super) fn column_type(self, column: &str) -> Option<&'a Type> {
         let column = self.column(column)?;
-        let loses_enum = self.is_result && types::type_under_mask(self.model, column).is_some();
-        (!loses_enum).then_some(&column.ty)
+        let is_lost = self.is_result && types::mask_leaves_type(self.model, column);
+        (!is_lost).then_some(&column.ty)
     }
 
     /// The type of an expression that yields a column or a part of one.
@@ -151,6 +151,21 @@ impl<'a> Scope<'a> {
             self.type_of(base)
         } else {
             let arguments = self.native_call(expr, &["coalesce", "max", "min"])?;
+            // Literals and markers are checked against the type of the others. Another column may hold anything.
+            let is_unknown = |one: &Expr| {
+                self.type_of(one).is_none()
+                    && matches!(
+                        one.kind,
+                        ExprKind::Column(_)
+                            | ExprKind::Field { .. }
+                            | ExprKind::Element { .. }
+                            | ExprKind::Slice { .. }
+                            | ExprKind::Call { .. }
+                    )
+            };
+            if self.is_result && arguments.iter().any(is_unknown) {
+                return None;
+            }
             arguments.iter().find_map(|one| self.type_of(one))
         }
     }

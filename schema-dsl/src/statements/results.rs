@@ -6,6 +6,7 @@ use cql_syntax::{
     ComparisonOperator, Expr, ExprKind, Left, Literal, Select, Selector, Selectors, Test,
     Transaction, TransactionSelect,
 };
+use cql_types::CqlType;
 
 use super::catalog::Scope;
 use super::markers::{Walk, columns_of};
@@ -28,27 +29,37 @@ impl Shape {
     };
 }
 
-pub(super) fn select(
-    select: &Select,
+pub(super) fn select<'a>(
+    select: &'a Select,
     planned: &[ResultColumn],
     is_aggregate: bool,
-    scope: Scope<'_>,
+    scope: Scope<'a>,
 ) -> Shape {
     let scope = scope.of(&select.from);
     let is_total = is_aggregate && select.group_by.is_empty();
     // A total has a row even if nothing was found.
     let is_column_nullable = |name: &str| is_total || is_null_in_row(name, select, scope);
     let columns = planned.iter().enumerate().map(|(index, one)| {
-        let (hint, is_nullable) = match &select.selectors {
-            _ if select.json => (None, false),
-            Selectors::All(_) => (scope.column_type(&one.name), is_column_nullable(&one.name)),
-            Selectors::List(list) => list.get(index).map_or((None, true), |selector| {
-                let expr = &selector.expr;
-                let is_nullable = is_nullable(expr, &is_column_nullable, scope);
-                (scope.type_of(expr), is_nullable)
-            }),
+        let expr = match &select.selectors {
+            Selectors::All(_) => None,
+            Selectors::List(list) => list.get(index).map(|selector| &selector.expr),
         };
-        column(one, hint, is_nullable, scope)
+        let hint = |scope: Scope<'a>| match expr {
+            _ if select.json => None,
+            Some(expr) => scope.type_of(expr),
+            None => scope.column_type(&one.name),
+        };
+        let is_nullable = match expr {
+            _ if select.json => false,
+            Some(expr) => is_nullable(expr, &is_column_nullable, scope),
+            None => is_column_nullable(&one.name),
+        };
+        let mut column = column(&one.name, &one.ty, &hint, is_nullable, scope);
+        // A change has only those fields of an unfrozen user type that were written.
+        column.is_raw |= select.function.is_some()
+            && hint(scope).is_some_and(|ty| matches!(ty, Type::User { .. }) && ty.is_multi_cell())
+            && types::differs_from_raw(scope.model, &column.ty);
+        column
     });
     let rows = if is_total {
         Rows::One
@@ -64,10 +75,27 @@ pub(super) fn select(
     }
 }
 
-fn column(one: &ResultColumn, hint: Option<&Type>, is_nullable: bool, scope: Scope<'_>) -> Column {
+/// `hint` finds the type that the files have for the value. One that loses it by a mask keeps its named tuples.
+fn column<'a>(
+    name: &str,
+    planned: &CqlType,
+    hint: &dyn Fn(Scope<'a>) -> Option<&'a Type>,
+    is_nullable: bool,
+    scope: Scope<'a>,
+) -> Column {
+    let unmasked = Scope {
+        is_result: false,
+        ..scope
+    };
+    let is_declared = hint(scope).is_some();
+    let mut ty = types::of(scope.model, planned, hint(unmasked));
+    if !is_declared {
+        ty = types::without_enums(scope.model, &ty);
+    }
     Column {
-        name: one.name.to_string(),
-        ty: types::of(scope.model, &one.ty, hint),
+        name: name.to_owned(),
+        is_raw: !is_declared && types::differs_from_raw(scope.model, &ty),
+        ty,
         is_nullable,
     }
 }
@@ -191,14 +219,17 @@ pub(super) fn conditional(walk: &Walk<'_>, is_batch: bool, scope: Scope<'_>) -> 
         name: APPLIED.to_owned(),
         ty: Type::Native(Native::Boolean),
         is_nullable: false,
+        is_raw: false,
     }];
     for one in shown {
         if columns.iter().all(|known| known.name != *one.name) {
-            columns.push(Column {
-                name: one.name.to_string(),
-                ty: types::of(scope.model, &one.ty, scope.column_type(&one.name)),
-                is_nullable: true,
-            });
+            columns.push(column(
+                &one.name,
+                &one.ty,
+                &|scope| scope.column_type(&one.name),
+                true,
+                scope,
+            ));
         }
     }
     Shape {
@@ -240,7 +271,13 @@ pub(super) fn transaction(
     let columns = selectors.iter().zip(planned).map(|(selector, one)| {
         let is_nullable =
             !selects(selector, "applied") && is_nullable(&selector.expr, &|_| true, scope);
-        column(one, scope.type_of(&selector.expr), is_nullable, scope)
+        column(
+            &one.name,
+            &one.ty,
+            &|scope| scope.type_of(&selector.expr),
+            is_nullable,
+            scope,
+        )
     });
     let position = |name| selectors.iter().position(|one| selects(one, name));
     Shape {

@@ -51,6 +51,8 @@ pub struct Column {
     pub ty: Type,
     /// Can it be null? The null that stands for an empty collection does not count.
     pub is_nullable: bool,
+    /// Can the user types and named tuples in it hold what their declarations do not allow, as under a mask?
+    pub is_raw: bool,
 }
 
 /// The number of rows of a result.

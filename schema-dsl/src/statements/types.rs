@@ -48,20 +48,74 @@ pub(super) fn of(model: &Model, ty: &CqlType, hint: Option<&Type>) -> Type {
     }
 }
 
-/// The type in which the column's enum is stored, if its mask can give a value that the enum lacks.
-pub fn type_under_mask(model: &Model, column: &Column) -> Option<Type> {
-    let (Type::Enum(name), Some(mask)) = (&column.ty, &column.mask) else {
-        return None;
+/// Can the mask of the column give a value that its type in the files does not allow? Null does not count.
+pub fn mask_leaves_type(model: &Model, column: &Column) -> bool {
+    let Some(mask) = &column.mask else {
+        return false;
     };
-    let declared = model.enumeration(name)?;
-    let is_value = |text: &str| (declared.values.iter()).any(|one| literal(&one.stored) == text);
-    let keeps_enum = match (mask.function.as_str(), mask.arguments.as_slice()) {
-        _ if mask.keyspace.is_some() => false,
-        ("mask_null", _) => true,
-        ("mask_replace", [only]) => only.eq_ignore_ascii_case("null") || is_value(only),
-        _ => false,
+    let is_value = |text: &str| {
+        matches!(&column.ty, Type::Enum(name) if model.enumeration(name).is_some_and(|declared| {
+            (declared.values.iter()).any(|one| literal(&one.stored) == text)
+        }))
     };
-    (!keeps_enum).then_some(Type::Native(declared.base))
+    match (mask.function.as_str(), mask.arguments.as_slice()) {
+        _ if mask.keyspace.is_some() => differs_from_raw(model, &column.ty),
+        ("mask_null", _) => false,
+        ("mask_default", _) => default_holds_enum(model, &column.ty),
+        ("mask_replace", [only]) if only.eq_ignore_ascii_case("null") || is_value(only) => false,
+        _ => differs_from_raw(model, &column.ty),
+    }
+}
+
+/// `mask_default` empties a collection, and fills in each part of any other type.
+fn default_holds_enum(model: &Model, ty: &Type) -> bool {
+    let mut parts = parts(model, ty).into_iter();
+    matches!(ty, Type::Enum(_))
+        || (!matches!(ty, Type::List(..) | Type::Set(..) | Type::Map(..))
+            && parts.any(|part| default_holds_enum(model, part)))
+}
+
+/// Does it hold an enum, or a user type with a field without `?`? The *raw* form of a type has neither, as in CQL.
+pub fn differs_from_raw(model: &Model, ty: &Type) -> bool {
+    let has_required_field =
+        matches!(ty, Type::User { .. }) && fields(model, ty).iter().any(|one| !one.optional);
+    matches!(ty, Type::Enum(_))
+        || has_required_field
+        || (parts(model, ty).into_iter()).any(|part| differs_from_raw(model, part))
+}
+
+/// Those of a user type or a named tuple.
+fn fields<'m>(model: &'m Model, ty: &Type) -> &'m [Field] {
+    let declaration = if let Type::User { keyspace, name, .. } = ty {
+        model.user_type(keyspace, name)
+    } else if let Type::Record(name) = ty {
+        model.tuple(name)
+    } else {
+        None
+    };
+    declaration.map_or(&[], |one| one.fields.as_slice())
+}
+
+/// The types of its elements or fields.
+fn parts<'a>(model: &'a Model, ty: &'a Type) -> Vec<&'a Type> {
+    let fields = fields(model, ty).iter().map(|one| &one.ty);
+    ty.children().into_iter().chain(fields).collect()
+}
+
+/// With each enum that is written in it replaced by the type in which it is stored.
+pub fn without_enums(model: &Model, ty: &Type) -> Type {
+    let inner = |ty: &Type| Box::new(without_enums(model, ty));
+    match ty {
+        Type::Enum(name) => {
+            (model.enumeration(name)).map_or(Type::Unknown, |one| Type::Native(one.base))
+        }
+        Type::List(element, form) => Type::List(inner(element), *form),
+        Type::Set(element, form) => Type::Set(inner(element), *form),
+        Type::Map(key, value, form) => Type::Map(inner(key), inner(value), *form),
+        Type::Vector(element, dimensions) => Type::Vector(inner(element), *dimensions),
+        Type::Tuple(all) => Type::Tuple(all.iter().map(|one| without_enums(model, one)).collect()),
+        Type::Native(_) | Type::Record(_) | Type::User { .. } | Type::Unknown => ty.clone(),
+    }
 }
 
 /// The value of an enum as CQL writes it.

@@ -131,6 +131,25 @@ fn breaking_rejects_additions_only_if_frozen() {
 }
 
 #[test]
+fn frozen_raises_the_level_for_statements_too() {
+    let old = data("breaking/statements/old.tables");
+    let new = data("breaking/statements/new.tables");
+    let (_, _, problems) = command(&[
+        "breaking",
+        "--against",
+        &old,
+        "--frozen",
+        "--level",
+        "disk",
+        &new,
+    ]);
+    assert!(
+        problems.contains("error[B214]") && problems.contains("error[B310]"),
+        "{problems}"
+    );
+}
+
+#[test]
 fn explain_knows_every_code() {
     for code in schema_dsl::codes::ALL {
         let (outcome, out, _) = command(&["explain", code.id]);

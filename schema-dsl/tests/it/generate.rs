@@ -140,6 +140,30 @@ fn a_get_returns_what_an_insert_or_a_mask_can_leave() {
 }
 
 #[rstest]
+#[case("list<Stage> @mask_default", "list[Stage]")]
+#[case("frozen<list<Stage>> @mask_replace(\"['hidden']\")", "list[str]")]
+#[case("tuple<int, Stage> @mask_default", "tuple[int, str]")]
+#[case("Step @mask_default", "StepRaw")]
+#[case("frozen<job> @mask_default", "JobRaw")]
+#[case("frozen<job> @mask_null", "Job | None")]
+#[case("frozen<spot> @mask_default", "Spot")]
+#[case("frozen<spot> @mask_replace(\"{x: 0}\")", "SpotRaw")]
+fn a_masked_column_has_a_type_for_what_its_mask_gives(#[case] column: &str, #[case] ty: &str) {
+    let project = Project::new(&format!(
+        "enum Stage : text {{ open, paid }}\ntuple Step {{ stage Stage, note text? }}\n\
+         type k.job {{ step Step }}\ntype k.spot {{ x int, y int }}\n\
+         table k.t {{\npartition id int\ncolumn c {column}\n}}"
+    ));
+    let (outcome, code) = project.generate("-l python");
+    assert_eq!(outcome, Outcome::Fine, "{code}");
+    assert!(code.contains(&format!("\n    c: {ty}\n")), "{code}");
+    assert_eq!(
+        code.contains("\n    step: StepRaw | None\n"),
+        ty == "JobRaw"
+    );
+}
+
+#[rstest]
 #[case("go", "my_app2", Outcome::Fine, "package my_app2\n")]
 #[case(
     "java",

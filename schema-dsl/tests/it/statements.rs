@@ -220,6 +220,56 @@ fn a_mask_that_leaves_the_enum_is_read_as_stored(
     assert_eq!(write.parameters.first().unwrap().ty, stage);
 }
 
+#[rstest]
+#[case("history FROM t", "list<text>", false)]
+#[case("coalesce(stage, hidden) AS s FROM t", "text", false)]
+#[case("coalesce(stage, 'open') AS s FROM t", "Stage", false)]
+#[case("job FROM t", "job", true)]
+#[case("job.stage FROM t", "text", false)]
+#[case("step FROM t", "Step", true)]
+#[case("plain FROM t", "job", false)]
+#[case("mask_default(plain) AS p FROM t", "job", true)]
+#[case("plain FROM CHANGES(t)", "job", true)]
+fn a_result_that_can_leave_its_type_is_raw(
+    #[case] selection: &str,
+    #[case] ty: &str,
+    #[case] is_raw: bool,
+) {
+    let (model, report) = checked(
+        r#"keyspace k { replication = 1 }
+        enum Stage : text { open, paid }
+        tuple Step { stage Stage, note text? }
+        type k.job { stage Stage }
+        table k.t {
+            options { cdc = true }
+            partition id int
+            column stage Stage
+            column hidden Stage @mask_default
+            column history frozen<list<Stage>> @mask_replace("['hidden']")
+            column job frozen<job> @mask_default
+            column step Step @mask_default
+            column plain job
+        }
+        statement k.s(id) $$ SELECT id FROM t WHERE id = :id $$"#
+            .to_owned(),
+    );
+    assert_eq!(report, None);
+    let test = if selection.contains("CHANGES") {
+        "position > ?"
+    } else {
+        "id = ?"
+    };
+    let typed = Planner::new(&model)
+        .type_cql("k", &format!("SELECT {selection} WHERE {test}"))
+        .unwrap();
+    let signature = typed.signature(model.statements.first().unwrap());
+    assert!(
+        signature.replace('?', "").ends_with(&format!(" {ty})")),
+        "{signature}"
+    );
+    assert_eq!(typed.columns.first().unwrap().is_raw, is_raw);
+}
+
 #[test]
 fn a_write_that_stops_being_idempotent_is_named() {
     let files = |options: &str, mark: &str| {
@@ -233,7 +283,13 @@ fn a_write_that_stops_being_idempotent_is_named() {
     let strong = "options { transactional_mode = full }";
     let promised = files(strong, "@idempotent");
     let is_named = |found: Vec<Diagnostic>| matches!(found.as_slice(), [only] if only.message.contains("`k.s` is no longer idempotent"));
-    assert!(is_named(broken(&files("", ""), &promised, Severity::Error)));
+    let mut found = broken(&files("", ""), &promised, Severity::Error);
+    let generated = found.pop().unwrap().message;
+    assert!(
+        generated.contains("generated writes of `k.t` are no longer idempotent"),
+        "{generated}"
+    );
+    assert!(is_named(found));
     assert!(is_named(compare(
         &promised,
         &files(strong, ""),

@@ -169,6 +169,14 @@ def keys(db: corners.Queries) -> None:
     assert db.get_keys(id=1) == row
 
 
+def masks(db: corners.Queries) -> None:
+    trick = corners.Trick(corners.Suit.HEARTS, None)
+    db.insert_games(id=1, hand=corners.Hand(corners.Suit.SPADES, [trick]), trick=trick, suits=[corners.Suit.HEARTS])
+    assert db.hidden_hand(id=1) == corners.HiddenHandRow(corners.HandRaw("****", []))
+    raw = corners.TrickRaw("hearts", None)
+    assert db.get_games(id=1) == corners.GamesRow(1, corners.HandRaw("spades", [raw]), raw, ["hearts"])
+
+
 def added_field(session: Any) -> None:
     session.execute("ALTER TYPE corners.address ADD floor int")
     db, home = corners.Queries(session), corners.Address("Via Roma", 98122)
@@ -187,6 +195,7 @@ def main(host: str, port: str, kind: str) -> None:
             purchases(shop.Queries(session))
             feed(session)
             keys(corners.Queries(session))
+            masks(corners.Queries(session))
             added_field(session)
         requests(session)
 
