@@ -5,6 +5,7 @@ import signal
 
 import pytest
 import test_copy_dual_writes
+from cassandra.auth import PlainTextAuthProvider
 from pairs import as_release
 from test_copy import faulty
 from test_copy_dual_writes import (
@@ -227,15 +228,107 @@ def test_a_row_above_the_limits_of_a_transaction_is_copied(clusters, derived, re
     assert list(clusters.sessions[1].execute(f"SELECT k FROM {read} WHERE name = 'x'")) == [(1,)]
 
 
-def test_a_row_that_is_too_large_with_its_view_is_reported_and_copied_without_it(clusters):
-    store_large_row(clusters)
-    # Its row fits a transaction alone, but not with a value of the table.
-    clusters.source(VIEW % "k, name, a, b")
-    assert "REFUSED the row k = 1: a write and the updates of its views" in clusters.copy(status=1)
-    clusters.target("DROP MATERIALIZED VIEW v")
-    clusters.copy("--only", "rows")
-    assert "1 row equal" in clusters.copy("--only", "schema,compare")
-    assert list(clusters.sessions[1].execute("SELECT k, a, b FROM v")) == [(1, bytes(400_000), bytes(400_000))]
+def store_row_that_its_view_refuses(clusters, options=STRONG):
+    """The row of the view fits a write alone, but not together with the value in the table."""
+    value = bytes(700_000 if options else 1_200_000)
+    clusters.source(f"CREATE TABLE t (k int PRIMARY KEY, a blob, name text) {options}; INSERT INTO t (k, name) VALUES (1, 'x')")
+    store(clusters, "UPDATE t SET a = ? WHERE k = 1", value)
+    clusters.source(VIEW % "*")
+    return [(1, value)]
+
+
+def viewed(session):
+    return list(session.execute("SELECT k, a FROM v WHERE name = 'x'"))
+
+
+@pytest.mark.parametrize("options", [STRONG, ""], ids=["strong", "eventual"])
+def test_a_view_that_refuses_a_row_is_built_after_the_rows(clusters, options):
+    rows = store_row_that_its_view_refuses(clusters, options)
+    clusters.source("ALTER TABLE t ALTER name MASKED WITH DEFAULT; ALTER MATERIALIZED VIEW v WITH comment = 'by name'")
+    output = clusters.copy()
+    assert "suspending the view v" in output and "with no difference" in output
+    assert_same_table(clusters)
+    assert viewed(clusters.sessions[1]) == rows
+
+
+@pytest.mark.parametrize(("column", "is_dropped"), [("name", False), ("b", True)])
+def test_a_unique_index_is_suspended_only_if_dropping_the_views_is_not_enough(clusters, column, is_dropped):
+    rows = store_row_that_its_view_refuses(clusters)
+    clusters.source("DROP MATERIALIZED VIEW v; ALTER TABLE t ADD b blob")
+    store(clusters, "UPDATE t SET b = ? WHERE k = 1", bytes(1_200_000))
+    clusters.source(f"{VIEW % 'k, name, a'}; CREATE UNIQUE INDEX one ON t ({column})")
+    output = clusters.copy()
+    assert ("suspending the index one" in output) == is_dropped and "with no difference" in output
+    assert_same_table(clusters)
+    assert viewed(clusters.sessions[1]) == rows
+
+
+@pytest.mark.parametrize(("mode", "options"), [((), STRONG), (RECONCILE, "")], ids=["copy", "reconcile"])
+def test_the_view_of_a_table_in_use_is_suspended_only_with_consent(clusters, mode, options):
+    rows = store_row_that_its_view_refuses(clusters, options)
+    clusters.copy("--only", "schema")
+    clusters.both("INSERT INTO t (k, name) VALUES (2, 'y')")
+    output = clusters.copy(*mode, status=1)
+    assert f"pass {CONSENT} to suspend the views" in output and "suspending" not in output
+    clusters.copy(*mode, CONSENT)
+    assert_same_table(clusters)
+    assert viewed(clusters.sessions[1]) == rows
+
+
+@pytest.mark.parametrize("end", [signal.SIGKILL, signal.SIGINT])
+def test_an_interrupted_copy_ends_with_the_view_that_the_target_had(clusters, tmp_path, end):
+    rows = store_row_that_its_view_refuses(clusters)
+    clusters.copy("--only", "schema")
+    clusters.target("ALTER MATERIALIZED VIEW v WITH comment = 'only here'")
+
+    def comments():
+        query = f"SELECT comment FROM system_schema.views WHERE keyspace_name = '{clusters.keyspace}'"
+        return [row.comment for row in clusters.sessions[1].execute(query)]
+
+    def interrupt():
+        run.process.send_signal(end)
+        if end == signal.SIGINT:
+            run.expect("Adding the suspended")
+
+    with intercepted(clusters.addresses[1], before(lambda text: is_write(text) and not comments(), interrupt)) as proxy:
+        run = clusters.spawn("copy", "--from", clusters.addresses[0], "--to", proxy, clusters.keyspace, "--jobs", "1")
+        run.end(1 if end == signal.SIGINT else -end)
+    assert comments() == ["only here"] * (end == signal.SIGINT)
+    assert "1 row equal" in clusters.copy()
+    assert comments() == ["only here"] and viewed(clusters.sessions[1]) == rows
+    assert not (tmp_path / "messina-copy.json").exists()
+
+
+def test_a_follower_suspends_the_view_of_a_target_that_is_no_standby(clusters):
+    rows = store_row_that_its_view_refuses(clusters)
+    clusters.source("ALTER TABLE t WITH cdc = {'enabled': true}")
+    with faulty(clusters.addresses[1], lambda _: False, as_release) as proxy:
+        assert "suspending the view v" in clusters.copy("--follow", "--until-caught-up", to=proxy)
+    assert "with no difference" in clusters.copy(*COMPARE)
+    assert viewed(clusters.sessions[1]) == rows
+
+
+def test_a_view_is_not_suspended_if_that_could_revoke_permissions(clusters, start, connect):
+    rows, keyspace = store_row_that_its_view_refuses(clusters), clusters.keyspace
+    with start(authenticator="PasswordAuthenticator", authorizer="CassandraAuthorizer") as secured:
+        to = f"{secured.nodes[0].address}:{secured.port}"
+
+        def copy(*arguments, status=0):
+            return clusters.copy("--to-username", "copier", "--to-password", "pw", *arguments, to=to, status=status)
+
+        with connect(to, auth_provider=PlainTextAuthProvider("cassandra", "cassandra")) as admin:
+            admin.execute("CREATE ROLE copier WITH LOGIN = true AND PASSWORD = 'pw'")
+            admin.execute("CREATE ROLE ann")
+            admin.execute("GRANT CREATE ON ALL KEYSPACES TO copier")
+            assert "a role that has SELECT on system.role_permissions" in copy(status=1)
+            admin.set_keyspace(keyspace)
+            admin.execute("GRANT SELECT ON system.role_permissions TO copier")
+            admin.execute(f"GRANT UNMASK ON {keyspace}.v TO ann")
+            assert "the permissions that roles such as ann have on it" in copy(CONSENT, status=1)
+            assert len(list(admin.execute("LIST ALL PERMISSIONS OF ann"))) == 1
+            admin.execute(f"REVOKE UNMASK ON {keyspace}.v FROM ann")
+            assert "1 row equal" in copy(CONSENT)
+            assert viewed(admin) == rows
 
 
 @pytest.mark.parametrize(("mode", "options"), [((), ""), ((), STRONG), (RECONCILE, "")], ids=["copy", "strong", "reconcile"])

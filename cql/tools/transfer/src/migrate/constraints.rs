@@ -230,6 +230,17 @@ impl<'a> Constraints<'a> {
         self.resume_chosen(table, is_rule).await
     }
 
+    /// Creates the views and indexes that are still dropped. A copy of the schema would put the source's in their place.
+    pub(super) async fn resume_dropped(&self) -> Result<(), Error> {
+        let is_dropped =
+            |name: &str| name.starts_with("the view ") || name.starts_with("the index ");
+        for table in self.state.tables_with_constraints() {
+            // What the target refuses stays in the state file, and counts when the command ends.
+            self.resume_chosen(&table, is_dropped).await?;
+        }
+        Ok(())
+    }
+
     async fn resume_chosen(&self, table: &str, is_chosen: fn(&str) -> bool) -> Result<u64, Error> {
         let (mut left, mut refused) = (BTreeMap::new(), 0);
         for (column, statement) in self.state.constraints(table) {

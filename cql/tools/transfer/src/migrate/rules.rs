@@ -4,12 +4,12 @@
 //! CDC is suspended only before the copy into an empty table, because the feed of a table in use would lose writes.
 
 use cql_client::described::tokens;
-use cql_client::quote_table;
+use cql_client::{quote_literal, quote_table};
 use cql_types::CqlType;
 use tokio::sync::OnceCell;
 
 use super::constraints::{self, Constraints};
-use super::schema::Described;
+use super::schema::{self, Described};
 use crate::error::{Error, say};
 use crate::request::RING;
 use crate::source::Source;
@@ -19,11 +19,16 @@ pub(super) enum Kind {
     Constraint,
     Guardrail,
     VectorIndex,
+    View,
+    UniqueIndex,
     Cdc,
 }
 
+/// The kinds that are suspended by dropping an object that readers use.
+const DROPPED: [Kind; 3] = [Kind::VectorIndex, Kind::View, Kind::UniqueIndex];
+
 /// Parts of the messages with which Messina and Cassandra refuse a write.
-const REFUSALS: [(&str, Kind); 11] = [
+const REFUSALS: [(&str, Kind); 13] = [
     ("Cannot index this vector", Kind::VectorIndex),
     ("vectors cannot be indexed", Kind::VectorIndex),
     ("value at vector[", Kind::VectorIndex),
@@ -32,6 +37,8 @@ const REFUSALS: [(&str, Kind); 11] = [
     ("has to be specified", Kind::Constraint),
     ("can not be set to null", Kind::Constraint),
     (" CDC ", Kind::Cdc),
+    ("the updates of its views", Kind::View),
+    ("too large for their view updates", Kind::View),
     // Its log rows count toward size limits whose messages do not name it.
     ("too large for the commit log", Kind::Cdc),
     ("write less at a time", Kind::Cdc),
@@ -49,6 +56,8 @@ impl Kind {
 struct Rule {
     kind: Kind,
     name: String,
+    /// The resource of a view, as `system.role_permissions` names it.
+    resource: Option<String>,
     suspend: String,
     resume: String,
     is_suspended: OnceCell<()>,
@@ -62,6 +71,8 @@ pub(super) struct Rules<'a> {
     constraints: Option<&'a Constraints<'a>>,
     /// The kinds that others may rely on, and that therefore stay in force.
     kept: Vec<Kind>,
+    /// Why the views must stay, if they must. It is found out when one is first to be dropped.
+    view_obstacle: OnceCell<Option<String>>,
     /// Whether a copy has found the table without rows.
     pub(super) was_empty: bool,
 }
@@ -84,10 +95,11 @@ impl<'a> Rules<'a> {
         constraints: Option<&'a Constraints<'a>>,
     ) -> Result<Self, Error> {
         let (table, mut all) = (to.table.quoted(), Vec::new());
-        let mut add = |kind, name, suspend, resume| {
+        let mut add = |kind, name, resource, suspend, resume| {
             all.push(Rule {
                 kind,
                 name,
+                resource,
                 suspend,
                 resume,
                 is_suspended: OnceCell::new(),
@@ -98,7 +110,7 @@ impl<'a> Rules<'a> {
         for (column, resume) in constraints::of_target(to.cluster, &to.table, &ours).await? {
             let suspend = format!("ALTER TABLE {table} ALTER {column} DROP CHECK");
             let name = format!("the constraint on {column}");
-            add(Kind::Constraint, name, suspend, resume);
+            add(Kind::Constraint, name, None, suspend, resume);
         }
         // A target without `DESCRIBE` is older than all other rules.
         let describe = format!("DESCRIBE TABLE {table}");
@@ -112,36 +124,49 @@ impl<'a> Rules<'a> {
             let is_on = |on: &String| on != "false" && (kind != Kind::Cdc || on != "true");
             if let Some(on) = created.and_then(|text| option(text, name)).filter(is_on) {
                 let set = |value| format!("ALTER TABLE IF EXISTS {table} WITH {name} = {value};");
-                add(kind, format!("the option {name}"), set(off), set(&on));
+                add(kind, format!("the option {name}"), None, set(off), set(&on));
             }
         }
         let vectors = to.table.columns.iter();
         let vectors = vectors.filter(|column| matches!(column.ty, CqlType::Vector { .. }));
         let vectors = Vec::from_iter(vectors.map(|column| format!(" ({}) ", column.quoted())));
         for (_, kind, name, statement) in &described {
-            if let Some(statement) = statement.as_ref().filter(|_| kind == "index")
-                && vectors.iter().any(|column| statement.contains(column))
-            {
-                let index = quote_table(&to.table.keyspace, name.trim_matches('"'));
-                add(
-                    Kind::VectorIndex,
-                    format!("the index {name}"),
-                    format!("DROP INDEX IF EXISTS {index}"),
-                    statement.replacen("INDEX ", "INDEX IF NOT EXISTS ", 1),
-                );
-            }
+            let statement = statement.as_deref().unwrap_or_default();
+            let (kind, noun, keyword) = match kind.as_str() {
+                "materialized_view" => (Kind::View, "view", "MATERIALIZED VIEW"),
+                "index" if statement.starts_with("CREATE UNIQUE ") => {
+                    (Kind::UniqueIndex, "index", "INDEX")
+                }
+                "index" if vectors.iter().any(|column| statement.contains(column)) => {
+                    (Kind::VectorIndex, "index", "INDEX")
+                }
+                _ => continue,
+            };
+            let (keyspace, bare) = (&to.table.keyspace, name.trim_matches('"'));
+            add(
+                kind,
+                format!("the {noun} {name}"),
+                (kind == Kind::View).then(|| format!("data/{keyspace}/{bare}")),
+                format!("DROP {keyword} IF EXISTS {}", quote_table(keyspace, bare)),
+                schema::if_not_exists(statement),
+            );
         }
         Ok(Self {
             to,
             all,
             constraints,
             kept: vec![Kind::Cdc],
+            view_obstacle: OnceCell::new(),
             was_empty: false,
         })
     }
 
     fn of_kind(&self, kind: Kind) -> impl Iterator<Item = &Rule> {
         self.all.iter().filter(move |rule| rule.kind == kind)
+    }
+
+    fn has(&self, kind: Kind) -> bool {
+        self.of_kind(kind).next().is_some()
     }
 
     /// Prepares for a copy of all rows. An empty table loses CDC at once, since they are no changes, and would fill its log.
@@ -151,9 +176,9 @@ impl<'a> Rules<'a> {
     ) -> Result<Self, Error> {
         let mut rules = Self::new([from, to], Some(constraints)).await?;
         let (name, has_begun) = (to.table.quoted(), constraints.has_begun(&to.table).await?);
-        let has = |kind| rules.of_kind(kind).next().is_some();
-        let (has_cdc, has_index) = (has(Kind::Cdc), has(Kind::VectorIndex));
-        if !has_cdc && !has_index || has_begun && !constraints.state.has_ranges_left(&name) {
+        let has_cdc = rules.has(Kind::Cdc);
+        let may_drop = DROPPED.into_iter().any(|kind| rules.has(kind));
+        if !has_cdc && !may_drop || has_begun && !constraints.state.has_ranges_left(&name) {
             return Ok(rules);
         }
         let saved = constraints.state.get(&name).filter(|_| has_begun);
@@ -166,7 +191,7 @@ impl<'a> Rules<'a> {
             return Ok(rules);
         }
         if !constraints.has_consent {
-            rules.kept.push(Kind::VectorIndex);
+            rules.kept.extend(DROPPED);
         }
         if has_cdc {
             say(&format!(
@@ -180,23 +205,72 @@ impl<'a> Rules<'a> {
         self.constraints.filter(|_| !self.kept.contains(&kind))
     }
 
+    /// Dropping a view revokes the permissions on it, which this role may be unable to grant again.
+    async fn find_view_obstacle(&self) -> Option<String> {
+        for rule in &self.all {
+            let (Some(resource), view) = (&rule.resource, &rule.name) else {
+                continue;
+            };
+            // Unlike `LIST PERMISSIONS`, this also works without an authorizer.
+            let query = format!(
+                "SELECT role FROM system.role_permissions WHERE resource = {} LIMIT 1 ALLOW FILTERING",
+                quote_literal(resource)
+            );
+            let roles: Result<Vec<(String,)>, _> = self.to.cluster.query(&query, ()).await;
+            match roles.as_deref() {
+                Ok([]) => {}
+                Ok([(role,), ..]) => {
+                    return Some(format!(
+                        "suspending {view} would revoke the permissions that roles such as {role} have on it; \
+                         revoke them on the target, repeat the command, and grant them again"
+                    ));
+                }
+                Err(error) => {
+                    return Some(format!(
+                        "suspending {view} would revoke any permissions on it, and they cannot be read {error}; \
+                         repeat the command with a role that has SELECT on system.role_permissions there"
+                    ));
+                }
+            }
+        }
+        None
+    }
+
     /// Returns whether there are such rules, and they may be suspended.
     async fn suspend(&self, kind: Kind) -> Result<bool, Error> {
         let Some(constraints) = self.suspender(kind) else {
             return Ok(false);
         };
+        if kind == Kind::View {
+            let obstacle = self.view_obstacle.get_or_init(|| self.find_view_obstacle());
+            if Box::pin(obstacle).await.is_some() {
+                return Ok(false);
+            }
+        }
         let table = self.to.table.quoted();
         for rule in self.of_kind(kind) {
             let suspend =
                 || constraints.suspend_rule(&table, &rule.name, &rule.suspend, &rule.resume);
             Box::pin(rule.is_suspended.get_or_try_init(suspend)).await?;
         }
-        Ok(self.of_kind(kind).next().is_some())
+        Ok(self.has(kind))
+    }
+
+    /// The next kind of the table's rules to blame for a refusal.
+    fn suspect(&self, refusal: &str, tried: &[Kind]) -> Option<Kind> {
+        let is_left = |kind: &Kind| self.has(*kind) && !tried.contains(kind);
+        match Kind::of(refusal)? {
+            // They share one limit. A unique index is seldom the cause, and admits duplicates while it is dropped.
+            Kind::View => [Kind::View, Kind::UniqueIndex, Kind::Cdc]
+                .into_iter()
+                .find(is_left),
+            kind => Some(kind).filter(is_left),
+        }
     }
 
     /// Suspends what has refused a row, and returns whether to write it again. `tried` belongs to that row.
     pub(super) async fn lift(&self, refusal: &str, tried: &mut Vec<Kind>) -> Result<bool, Error> {
-        let Some(kind) = Kind::of(refusal).filter(|kind| !tried.contains(kind)) else {
+        let Some(kind) = self.suspect(refusal, tried) else {
             return Ok(false);
         };
         tried.push(kind);
@@ -205,7 +279,11 @@ impl<'a> Rules<'a> {
 
     /// A refusal, with the remedy if a rule in force can be its cause.
     pub(super) fn explain(&self, refusal: &str) -> String {
-        let kept = Kind::of(refusal).filter(|kind| self.suspender(*kind).is_none());
+        let suspect = self.suspect(refusal, &[]);
+        if let (Some(Kind::View), Some(Some(obstacle))) = (suspect, self.view_obstacle.get()) {
+            return format!("{refusal}; {obstacle}");
+        }
+        let kept = suspect.filter(|kind| self.suspender(*kind).is_none());
         let Some(rule) = kept.and_then(|kind| self.of_kind(kind).next()) else {
             return refusal.to_owned();
         };
@@ -213,6 +291,8 @@ impl<'a> Rules<'a> {
             Kind::Constraint => "the constraints",
             Kind::Guardrail => "the guardrails",
             Kind::VectorIndex => "the index",
+            Kind::View => "the views",
+            Kind::UniqueIndex => "the unique indexes",
             Kind::Cdc => {
                 return format!(
                     "{refusal}; CDC limits the size and the timestamp of a write. If the readers of the target's feed \
@@ -238,6 +318,11 @@ mod tests {
     #[case("the years 1582 to 5236, which a CDC log can hold", Some(Kind::Cdc))]
     #[case("a batch of 9 bytes is too large for the commit log", Some(Kind::Cdc))]
     #[case("a transaction is limited to 1048576 bytes", Some(Kind::Cdc))]
+    #[case("the updates of its views are limited to 1 MiB", Some(Kind::View))]
+    #[case(
+        "too large for their view updates; write less at a time",
+        Some(Kind::View)
+    )]
     #[case("ttl is too large. requested (9) maximum (8)", None)]
     #[case("User ann has no MODIFY permission on <table k.CDC>", None)]
     fn only_a_known_refusal_is_blamed_on_a_rule(#[case] refusal: &str, #[case] kind: Option<Kind>) {

@@ -408,7 +408,7 @@ pub(super) async fn execute(to: &Cluster, statement: &str) -> Result<Result<(), 
     }
 }
 
-fn if_not_exists(statement: &str) -> String {
+pub(super) fn if_not_exists(statement: &str) -> String {
     let kinds = [
         "TABLE",
         "TYPE",

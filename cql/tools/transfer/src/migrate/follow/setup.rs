@@ -41,6 +41,7 @@ async fn align(
         keeps_constraints: context.standby.is_some(),
     };
     let _altering = context.altering.lock().await;
+    Box::pin(context.constraints.resume_dropped()).await?;
     let aligned = definitions.align(context.to, alignment).await?;
     context.refused.set(aligned.refused);
     Ok(aligned)
