@@ -468,6 +468,7 @@ impl Caller {
     }
 
     /// The positions of a standby are for those who may alter one of the followed tables of their keyspace.
+    /// Which rows they get is checked in `standby_positions`, once the keys are bound.
     #[cold]
     fn check_positions(
         &self,

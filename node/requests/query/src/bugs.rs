@@ -17,6 +17,8 @@ node_env::declare_bugs! {
     AdmitAnyWriter,
     /// Whoever sends the ID of the follower may write as it.
     TrustFollowerId,
+    /// A role with ALTER on one followed table may read and write the positions of all tables of its keyspace.
+    AdmitAnyPosition,
     /// A table is stopped without closing its position.
     StopWithoutClosing,
     /// Somebody else writes to a followed table, and its follower is not told.

@@ -56,6 +56,7 @@ mod routing;
 mod service;
 mod session;
 mod shedding;
+mod standby_positions;
 mod statement;
 mod statement_cache;
 mod statement_id;

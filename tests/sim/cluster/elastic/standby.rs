@@ -4,6 +4,7 @@ mod copying;
 mod health;
 mod limits;
 mod other_writers;
+mod permissions;
 mod takeover;
 
 use cql_protocol::{
@@ -204,11 +205,12 @@ fn only_a_role_with_alter_is_a_follower_and_has_the_positions() {
         };
         let (mut ann, mut bob) = (log_in("ann").await, log_in("bob").await);
         bob.query(&read_only("following")).await.unwrap();
+        let id = member.state().schema.table("k", "t").unwrap().id;
         let update = format!(
-            "UPDATE k.messina_standby SET progress = 'a' WHERE table_id = {FOLLOWER} IF term = null"
+            "UPDATE k.messina_standby SET progress = 'a' WHERE table_id = {id} IF term = null"
         );
-        let select = "SELECT * FROM k.messina_standby";
-        for statement in [&update, select] {
+        let select = format!("SELECT * FROM k.messina_standby WHERE table_id = {id}");
+        for statement in [&update, &select] {
             bob.query(statement).await.unwrap();
             let error = ann.query(statement).await.unwrap_err();
             assert_eq!(error.code(), Some(ErrorCode::Unauthorized), "{statement}");

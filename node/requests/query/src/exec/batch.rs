@@ -237,6 +237,7 @@ impl BatchBinder {
         shared: &Rc<Conditionals>,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
+        caller.admit_conditional_keys(&bound, "BATCH")?;
         let options = &mut self.writing.reply.options;
         options.timeout = bound.timeout.or(options.timeout);
         caller.check_wait(options, |node| node.cas_timeout())?;
@@ -312,6 +313,7 @@ impl BatchBinder {
             };
             values = MarkerValues::Named(computed.to_vec());
         }
+        let earlier = self.writes.mutations.len();
         let bound = match &mut self.conditional {
             Some(binder) => {
                 caller.admit_to_conditional_batch(plan, &statement.text)?;
@@ -333,6 +335,8 @@ impl BatchBinder {
         }
         if self.conditional.is_none() {
             let (text, mut drafts) = (&statement.text, take(&mut self.writes.read_before_writes));
+            let added = self.writes.mutations.split_at(earlier).1;
+            caller.admit_written_keys(std::slice::from_ref(plan), (added, &drafts), text)?;
             caller.conceal(&mut drafts, text)?;
             self.drafts.extend(StatementDraft::all_of(text, drafts));
             self.writing.reply.options.timeout = self.writes.timeout.or(caller.timeout);

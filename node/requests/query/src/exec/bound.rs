@@ -65,6 +65,8 @@ impl Execution<'_> {
                 let command = self
                     .command(select, limits)
                     .map_err(|error| failure::plan(&error, &select.text))?;
+                self.caller
+                    .admit_read_keys(&select.plan, &command, &select.text)?;
                 let reply = RowsReply::new(self, select, Some(&command), limits)?;
                 Bound::Read(Box::new((command, reply)))
             }

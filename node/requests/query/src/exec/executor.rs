@@ -536,6 +536,7 @@ impl Executor {
         let command = execution.command(select, &limits);
         let command = command.as_ref();
         let command = command.map_err(|error| failure::plan(error, &select.text))?;
+        (execution.caller).admit_read_keys(&select.plan, command, &select.text)?;
         let reply = RowsReply::new(execution, select, Some(command), &limits)?;
         read::fetch(
             &self.coordinator,

@@ -233,6 +233,8 @@ impl FollowerBatch {
             let context = self.context.of_statement(index).map_err(failed)?;
             if table.is_standby_positions() {
                 let bound = plan.bind_conditional(&values, &context).map_err(failed)?;
+                self.caller
+                    .admit_conditional_keys(&bound, &statement.text)?;
                 binder.bytes += bound.update.write_bytes();
                 binder.positions.push(bound);
             } else {

@@ -73,6 +73,7 @@ impl TransactionRequest {
             .bind(values, context, &|table| caller.sees_masks(table));
         let (bound, keys) =
             bound.map_err(|error| failure::plan(&error, &execution.statement.text))?;
+        caller.admit_transaction_keys(&keys, &execution.statement.text)?;
         let mut reply =
             WriteReply::new(execution.responder, parameters.consistency, WriteType::Cas);
         reply.warnings.extend(execution.time_warning());

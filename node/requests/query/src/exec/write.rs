@@ -94,6 +94,9 @@ impl Execution<'_> {
             }
         };
         bound.map_err(|error| failure::plan(&error, &self.statement.text))?;
+        let written = (&writes.mutations[..], &writes.read_before_writes[..]);
+        self.caller
+            .admit_written_keys(statement.plans(), written, &self.statement.text)?;
         self.caller
             .conceal(&mut writes.read_before_writes, &self.statement.text)?;
         let mut reply = WriteReply::new(self.responder, self.parameters.consistency, kind);
@@ -117,6 +120,8 @@ impl Execution<'_> {
             WriteStatement::Batch(plan) => plan.bind_conditional(&self.values, &self.context),
         };
         let bound = bound.map_err(|error| failure::plan(&error, &self.statement.text))?;
+        self.caller
+            .admit_conditional_keys(&bound, &self.statement.text)?;
         let mut reply =
             WriteReply::new(self.responder, self.parameters.consistency, WriteType::Cas);
         reply.warnings.extend(self.time_warning());
