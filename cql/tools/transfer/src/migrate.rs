@@ -14,6 +14,7 @@ mod guesses;
 mod hazards;
 mod lists;
 mod masks;
+mod pending;
 mod pieces;
 mod preconditions;
 pub mod promote;
@@ -121,7 +122,7 @@ pub fn command() -> Command {
             Arg::new("suspend-constraints")
                 .long("suspend-constraints")
                 .action(ArgAction::SetTrue)
-                .help("Suspend the target's constraints and vector indexes even on tables that have rows"),
+                .help("Suspend the target's constraints, views and indexes even on tables that have rows"),
             Arg::new("allow-masked")
                 .long("allow-masked")
                 .action(ArgAction::SetTrue)
@@ -416,6 +417,9 @@ async fn run_steps(
     let replication = matches.get_one::<String>("replication").map(String::as_str);
     let mut refused = 0;
     tables.retain(|_| has("rows") || has("compare"));
+    if let Some(constraints) = copy.constraints.filter(|_| has("schema")) {
+        Box::pin(constraints.resume_dropped()).await?;
+    }
     for keyspace in keyspaces.iter().filter(|_| has("schema")) {
         refused += schema::copy(copy.from, copy.to, keyspace, replication).await?;
     }

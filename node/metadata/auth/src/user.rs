@@ -430,6 +430,7 @@ pub fn is_public(table: &Table) -> bool {
         system::local::TABLE.id(),
         system::messina_cluster::TABLE.id(),
         system::messina_columns::TABLE.id(),
+        system::messina_pending_writes::TABLE.id(),
         system::messina_restores::TABLE.id(),
         system::messina_standby_tables::TABLE.id(),
         system::peers::TABLE.id(),

@@ -23,10 +23,12 @@
 //! * It could bring back a row of a truncated table. So it names the last truncation, and the replica compares.
 
 mod backlog;
+mod late_copies;
 mod manager;
 mod missed_writes;
 mod only_copies;
 mod replay;
+mod send;
 mod store;
 
 use std::rc::Rc;
@@ -34,6 +36,7 @@ use std::rc::Rc;
 use futures_util::future::LocalBoxFuture;
 
 pub use backlog::HintBacklog;
+pub(crate) use late_copies::mark_for_copy;
 pub use manager::HintManager;
 pub(crate) use manager::{HintQueues, HintReceipt, Retention, lifetime_s};
 pub use missed_writes::{Missed, MissedWrites};

@@ -47,6 +47,7 @@ mod missing_rows;
 mod options;
 mod paxos;
 mod peer_schemas;
+mod pending_writes;
 mod placement;
 mod plan;
 mod quorum;

@@ -286,8 +286,12 @@ mod tests {
     fn every_virtual_table_has_rows() {
         let tables = catalog::tables().iter();
         let tables = tables.filter(|table| table.home() == HomeKind::Virtual);
-        // The coordinator makes its rows.
-        for table in tables.filter(|table| table.id() != system::batchlog::TABLE.id()) {
+        // The coordinator makes their rows.
+        let others = [
+            system::batchlog::TABLE.id(),
+            system::messina_pending_writes::TABLE.id(),
+        ];
+        for table in tables.filter(|table| !others.contains(&table.id())) {
             assert!(
                 rows_of(table.id()).is_some(),
                 "{table:?} has no line in TABLES"

@@ -243,7 +243,7 @@ pub(super) async fn promote(
     };
     if kind == Promotion::Planned {
         say(&format!(
-            "Promoted {}, with every write of the source.",
+            "Promoted {}, with every write that the source has acknowledged at QUORUM.",
             counted(tables.len() as u64, "table")
         ));
         return Ok(());

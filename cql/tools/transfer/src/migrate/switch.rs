@@ -3,18 +3,23 @@
 //! The source refuses writes before the last changes are applied, and gets its positions before the standby takes any.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::definitions::Definitions;
 use super::follow::context::Context;
 use super::follow::pair::{FULL_DELTAS, Pair};
 use super::follow::{self, takeover};
+use super::pending::await_replays;
 use super::promote::{Promotion, promote};
 use super::standby::lease::{Lease, Status};
 use super::standby::{LACKS_INDEX, Phase, Standby, StandbyTable, uuid};
 use super::state::{Followed, Saved};
-use crate::error::{Error, say};
+use crate::error::{Error, say, warn};
 use crate::fault::Fault;
 use crate::source::Source;
+
+/// How long the source may take to replay its hints and logged batches.
+const REPLAY_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) struct Switch<'a> {
     context: &'a Context<'a>,
@@ -86,13 +91,34 @@ impl<'a> Switch<'a> {
                 return Ok(definitions);
             }
             self.retry(async || self.check_standby().await).await?;
+            // The application still writes, so it neither waits for a backlog nor suffers from a refusal.
+            self.await_replays(&definitions).await?;
             say(
                 "Making the source refuse writes. If this command fails and it does, run it again, or run `messina promote` on the source.",
             );
             self.retry(async || self.fence(&definitions).await).await?;
             fenced = ids;
+            let unreachable = self.await_replays(&definitions).await?;
+            if !unreachable.is_empty() {
+                warn(&format!(
+                    "warning: cannot reach these nodes of the source: {}. If they have hints or logged batches of writes that \
+                     failed, timed out or were made at ANY, the standby lacks those, and the source may still get them. \
+                     Compare the clusters once the nodes are back",
+                    unreachable.join(", ")
+                ));
+            }
             definitions = Box::pin(follow::run(self.context)).await?;
         }
+    }
+
+    /// Hints and logged batches pass the fence, so the last changes must follow them. Returns the nodes that it cannot ask.
+    async fn await_replays(&self, definitions: &Definitions) -> Result<Vec<String>, Error> {
+        let mut tables = BTreeMap::new();
+        for definition in takeover::followed(self.context, definitions) {
+            tables.insert(uuid(&definition.id)?, definition.table.quoted());
+        }
+        let timeout = REPLAY_TIMEOUT.min(self.context.settings.retry_timeout);
+        Box::pin(await_replays(self.context.from, &tables, timeout)).await
     }
 
     /// The source would never get what others have written to the standby, and would lose an index that this lacks.

@@ -42,7 +42,11 @@ pub struct BatchlogManager {
 /// Lets one shard of a node scan its batchlog at a time; a clone is the same. A replay moves entries to
 /// another stage, so a flush beside it could miss them.
 #[derive(Debug, Clone, Default)]
-pub struct BatchlogLock(pub(super) Arc<tokio::sync::Mutex<()>>);
+pub struct BatchlogLock {
+    pub(super) mutex: Arc<tokio::sync::Mutex<()>>,
+    /// Somebody waits for the next periodic scan.
+    pub(super) is_awaited: Arc<Notify>,
+}
 
 impl BatchlogManager {
     pub(super) async fn remove_applied(&self) {

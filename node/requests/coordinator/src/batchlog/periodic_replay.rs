@@ -34,6 +34,9 @@ use crate::system_tables::ReplayError;
 /// The first stage is cleaned from this age on, in milliseconds: beyond an entry that was not late and was confirmed in time.
 const CLEANED_MILLIS: i64 = 30_000;
 
+/// The least pause before a round that somebody waits for.
+const AWAITED_PAUSE: Duration = Duration::from_secs(1);
+
 fn partitions(stage: BatchStage) -> Result<Partitions, TableError> {
     let mut keys = keys(stage)
         .map(|key| TABLE.key(&key))
@@ -67,7 +70,7 @@ impl BatchlogManager {
             round = round.wrapping_add(1);
             self.await_round().await;
             await_checked_clock(&self.clock).await;
-            let _alone = self.scanning.0.lock().await;
+            let _alone = self.scanning.mutex.lock().await;
             is_migrated = is_migrated || version_1::migrate(self).await;
             if self.injections.pass(REPLAY_ROUND).await.is_err() {
                 continue;
@@ -92,6 +95,7 @@ impl BatchlogManager {
     }
 
     /// A round begins early when a node is excluded: its batches may have their last batchlog entry here.
+    /// It also does after [`Self::hasten_replay`].
     async fn await_round(&self) {
         let count = |state: &ClusterState| {
             state
@@ -111,7 +115,22 @@ impl BatchlogManager {
             }
             tokio::time::sleep(2 * self.options.get().write_timeout).await;
         };
-        let _early_or_not = Deadline::after(PERIOD).run(excluded).await;
+        let early = async {
+            tokio::select! {
+                biased;
+                () = excluded => {}
+                () = self.scanning.is_awaited.notified() => tokio::time::sleep(AWAITED_PAUSE).await,
+            }
+        };
+        let _early_or_not = Deadline::after(PERIOD).run(early).await;
+    }
+
+    /// Begins the next round early if a batch that was logged in this second is due.
+    pub(crate) fn hasten_replay(&self, logged: Seconds) {
+        let age = age(&self.clock, Timestamp(logged.0.saturating_mul(1_000)));
+        if age.is_none_or(|age| age > self.replay_age(&[])) {
+            self.scanning.is_awaited.notify_one();
+        }
     }
 
     /// The coordinator of a younger batch may still be at it. But a repair counts on those older than its propagation delay.
@@ -135,7 +154,7 @@ impl BatchlogManager {
     pub fn flush(&self, table: TableId) -> LocalBoxFuture<'_, Result<(), String>> {
         // With the box, this is compiled here, and not in each crate that awaits it.
         Box::pin(async move {
-            let _alone = self.scanning.0.lock().await;
+            let _alone = self.scanning.mutex.lock().await;
             let is_due = |row: &batchlog_v2::Row, mutations: &[Mutation]| {
                 tables_of(mutations).any(|one| one == table)
                     && age(&self.clock, row.written_at)

@@ -6,6 +6,7 @@ use std::ops::Bound;
 use std::rc::Rc;
 use std::time::Duration;
 
+use cql_mutation::cdc::{MAX_DELAY_MICROS, copy_if_late};
 use cql_mutation::{Mutation, Partitions, ReadCommand};
 use cql_types::{Consistency, HostId, Seconds, WriteTime};
 use futures_util::future::{LocalBoxFuture, join_all};
@@ -255,7 +256,7 @@ impl BatchlogManager {
         &self,
         checked: &ShardView,
         row: &batchlog_v2::Row,
-        mutations: Vec<Mutation>,
+        mut mutations: Vec<Mutation>,
     ) -> Result<(), WriteError> {
         if self.is_past_grace(row.written_at, &mutations) {
             self.writer.hints.read_barrier.pass().await?;
@@ -265,6 +266,12 @@ impl BatchlogManager {
             return Err(WriteError::Stale);
         }
         let deadline = Deadline::after(self.options.get().write_timeout);
+        // Feeds have passed the time of the batch, so they need a copy, which must arrive before they pass that too.
+        let in_time = Deadline::after(Duration::from_micros(MAX_DELAY_MICROS.unsigned_abs()));
+        let (now, mut has_copies) = (self.clock.newest_time(), false);
+        for mutation in &mut mutations {
+            has_copies |= copy_if_late(&mut mutation.update, now);
+        }
         if is_replicated(state, &mutations) {
             self.replay_to_all(state, mutations, row.written_at, deadline)
                 .await?;
@@ -274,6 +281,9 @@ impl BatchlogManager {
                 truncation: Some(state.last_truncation(tables_of(&mutations))),
             };
             self.local.replay(mutations, fence, deadline).await?;
+        }
+        if has_copies && in_time.has_passed() {
+            return Err(WriteError::Unknown(WriteCause::CdcTooLate));
         }
         Ok(())
     }

@@ -18,6 +18,7 @@ use system_tables::system::batchlog_v2;
 use super::Coordinator;
 use crate::cdc::FeedRequest;
 use crate::options::RequestOptions;
+use crate::pending_writes;
 use crate::plan::{InlineRows, ReadPath, Replicas, plan_read};
 use crate::read::{
     DirectOutcome, IndexLookup, PagedRead, PendingRead, ReadOutcome, RowSource, batchlog_v1,
@@ -315,6 +316,7 @@ impl Coordinator {
                     .read_virtual(Arc::clone(table), command.clone(), options)
             }
             ReadPath::BatchlogV1 => self.read_batchlog_v1(command, options),
+            ReadPath::PendingWrites => self.read_pending_writes(command, options),
             ReadPath::MutationFragments(base) => Box::pin(fragments::read(
                 Rc::clone(reader),
                 Arc::clone(base),
@@ -435,6 +437,21 @@ impl Coordinator {
     ) -> PendingRead {
         let (feed, log, command) = (Rc::clone(&self.feed), Arc::clone(log), command.clone());
         Box::pin(async move { feed.logs.read(&log, &command, options).await })
+    }
+
+    #[cold]
+    fn read_pending_writes(&self, command: &ReadCommand, options: RequestOptions) -> PendingRead {
+        let (batchlog, hints) = (Rc::clone(&self.batchlog), Rc::clone(&self.hints));
+        let deadline = ReadDeadline::after(self.reader.page_timeout(command, options));
+        let (system, command) = (Rc::clone(&self.system), command.clone());
+        let reading = async move {
+            let _slot = system.acquire_slot().await;
+            pending_writes::read(&command, &batchlog, &hints).await
+        };
+        Box::pin(async move {
+            let page = deadline.at.run(reading).await;
+            page.map_err(|_| deadline.timed_out())?
+        })
     }
 
     #[cold]

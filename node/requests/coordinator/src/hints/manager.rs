@@ -9,8 +9,10 @@ use std::time::Duration;
 use cql_mutation::Mutation;
 use cql_schema::Table;
 use cql_types::{HostId, WriteTime};
+use node_cluster::TabletReplica;
 use node_env::{BackgroundBudget, Injections, NodeClock, Setting};
-use node_replica::{LocalShards, ReplicaService};
+use node_replica::{LocalShards, ReplicaService, ShardView};
+use smallvec::SmallVec;
 use system_tables::Stamp;
 use system_tables::system::messina_hints;
 use tokio::sync::{Notify, oneshot};
@@ -43,6 +45,11 @@ impl HintManager {
     /// The memory of this shard's writes that were acknowledged to their clients, and may still become hints.
     pub(crate) fn straggler_bytes(&self) -> &StragglerBytes {
         self.queues.backlog.straggler_bytes(self.local.shard())
+    }
+
+    /// The hints of all shards.
+    pub(crate) const fn backlog(&self) -> &HintBacklog {
+        &self.queues.backlog
     }
 }
 
@@ -136,6 +143,33 @@ impl HintQueues {
 
 /// Tells when the hints of one write for one node are durable.
 pub(crate) type HintReceipt = Vec<oneshot::Receiver<()>>;
+
+/// Who gets a hint: its target and the replica that may take its place, or all replicas once it is none, or
+/// without a target.
+pub(super) fn recipients(
+    state: &ShardView,
+    target: Option<HostId>,
+    hint: &Mutation,
+) -> SmallVec<HostId, 3> {
+    let Some(route) = state.route(hint.table) else {
+        return SmallVec::from_iter(target);
+    };
+    let sets = route.replica_sets(hint.token);
+    let has = |set: &[TabletReplica], host| set.iter().any(|replica| replica.host == host);
+    let pending = sets.pending.unwrap_or_default();
+    let replica = target.filter(|target| {
+        (has(sets.write, *target) || has(pending, *target)) && !state.topology.is_excluded(*target)
+    });
+    let old = sets
+        .write
+        .iter()
+        .filter(|one| replica.is_none_or(|target| one.host == target));
+    let new = pending.iter().filter(|one| !has(sets.write, one.host));
+    let hosts = old.chain(new).map(|replica| replica.host);
+    hosts
+        .filter(|host| !state.topology.is_excluded(*host))
+        .collect()
+}
 
 /// How long a node may take for a page with hints of this table, in seconds; no client waits.
 pub(super) fn send_timeout_s(table: &Table) -> u32 {

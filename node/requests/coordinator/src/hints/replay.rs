@@ -9,22 +9,17 @@ use cql_mutation::{Mutation, Partitions, ReadCommand, Slices};
 use cql_types::{HostId, Seconds, WriteTime, length_u32};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use node_cluster::{SystemTableCache, TabletReplica};
+use node_cluster::SystemTableCache;
 use node_env::{Deadline, NodeClock, Stopwatch};
-use node_replica::ShardView;
-use node_replica::messages::hints::encode;
-use node_replica::messages::write::WriteRequest;
-use node_replica::{Fence, UndeliveredPage, UndeliveredScan, WriteCause, WriteError};
-use node_rpc::verb;
-use smallvec::SmallVec;
+use node_replica::{UndeliveredPage, UndeliveredScan, WriteCause, WriteError};
 use system_tables::system::messina_hints;
 use tokio::time::{sleep, sleep_until};
 
 use super::backlog::Queue;
-use super::manager::{Hint, HintManager, Retention, lifetime_s, send_timeout_s};
+use super::late_copies::is_marked;
+use super::manager::{Hint, HintManager, Retention, lifetime_s, recipients, send_timeout_s};
 use super::only_copies::{self, stamps_of, warn_of_discarded_values};
 use crate::clock_check::await_checked_clock;
-use crate::remote_replicas::write_result;
 use crate::system_tables::ReplayError;
 
 /// About the CPU time in which a hint is read and sent.
@@ -40,27 +35,6 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a node may take for a page; no client waits.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// Who gets a hint: its target and the replica that may take its place, or all replicas once it is none.
-fn recipients(state: &ShardView, target: HostId, hint: &Mutation) -> SmallVec<HostId, 3> {
-    let Some(route) = state.route(hint.table) else {
-        return SmallVec::from([target]);
-    };
-    let sets = route.replica_sets(hint.token);
-    let has = |set: &[TabletReplica], host| set.iter().any(|replica| replica.host == host);
-    let pending = sets.pending.unwrap_or_default();
-    let is_replica =
-        (has(sets.write, target) || has(pending, target)) && !state.topology.is_excluded(target);
-    let old = sets
-        .write
-        .iter()
-        .filter(|one| !is_replica || one.host == target);
-    let new = pending.iter().filter(|one| !has(sets.write, one.host));
-    let hosts = old.chain(new).map(|replica| replica.host);
-    hosts
-        .filter(|host| !state.topology.is_excluded(*host))
-        .collect()
-}
 
 impl HintManager {
     pub(super) async fn replay_queues(&self) {
@@ -204,7 +178,10 @@ impl HintManager {
             self.read_barrier.pass().await?;
         }
         let hints = self.unexpired_hints(rows, stamps)?;
+        let marked = Vec::from_iter(hints.iter().filter(|hint| is_marked(hint)).cloned());
+        let deadline = self.send_deadline(&marked);
         let sent = self.send_to_replicas(queue.target, hints).await?;
+        self.copy_late_hints(marked, deadline).await?;
         self.counters.hints_sent.add(sent);
         self.counters.hints_discarded.add(found - sent);
         let removal = messina_hints::delete_range(&queue.key(), ..=last, self.clock.write_time());
@@ -228,7 +205,7 @@ impl HintManager {
         let state = self.local.state();
         let is_awaited = |hint: Mutation| {
             state.schema.table_by_id(hint.table).is_some()
-                && recipients(&state, target, &hint).contains(&target)
+                && recipients(&state, Some(target), &hint).contains(&target)
         };
         let healed = rows.iter().take_while(|row| {
             state.topology.is_out(target) && !Mutation::decode(&row.mutation).is_ok_and(is_awaited)
@@ -253,7 +230,7 @@ impl HintManager {
         let (state, hold) = (self.local.state(), self.local.replica().hold_version());
         let (count, mut by_host) = (hints.len() as u64, BTreeMap::<HostId, Vec<_>>::new());
         for hint in hints {
-            for host in recipients(&state, target, &hint.mutation) {
+            for host in recipients(&state, Some(target), &hint.mutation) {
                 by_host.entry(host).or_default().push(hint.clone());
             }
         }
@@ -289,103 +266,13 @@ impl HintManager {
         }
         let mut discarded = 0;
         for (host, hints) in by_host {
-            let sent = self.send_deliverable(host, &hints, hold.version()).await?;
+            let deadline = self.send_deadline(&hints);
+            let sent = self
+                .send_deliverable(host, &hints, hold.version(), deadline)
+                .await?;
             discarded = discarded.max(hints.len() as u64 - sent);
         }
         Ok(count - discarded)
-    }
-
-    /// Sends hints, and returns how many. One that its node will never take is left out, or it would block the queue.
-    /// But an only copy waits until its node has the memory for it.
-    async fn send_deliverable(
-        &self,
-        target: HostId,
-        hints: &[Hint],
-        version: i64,
-    ) -> Result<u64, WriteError> {
-        let (mut unsent, mut sent) = (vec![hints], 0);
-        let deadline = self.send_deadline(hints);
-        while let Some(hints) = unsent.pop() {
-            let sending = self.send_hints(target, hints, version, deadline);
-            match (sending.await, hints) {
-                (Ok(()), _) => sent += hints.len() as u64,
-                (Err(error @ WriteError::TooLarge(_)), [hint])
-                    if hint.retention == Retention::OnlyCopy =>
-                {
-                    return Err(error);
-                }
-                (Err(error), [hint]) if error.is_rejection() => tracing::warn!(
-                    node = %target,
-                    table = %hint.mutation.table,
-                    %error,
-                    "discarding a hint that its target rejects; the replica misses this write"
-                ),
-                (Err(error), [_, _, ..]) if error.is_rejection() => {
-                    let (first, second) = hints.split_at(hints.len() / 2);
-                    unsent.extend([second, first]);
-                }
-                (Err(error), _) => return Err(error),
-            }
-        }
-        Ok(sent)
-    }
-
-    /// Brings mutations to the node that has missed them, each with the last truncation of its table before it.
-    async fn send_hints(
-        &self,
-        host: HostId,
-        hints: &[Hint],
-        version: i64,
-        deadline: Deadline,
-    ) -> Result<(), WriteError> {
-        let (truncations, mutations): (Vec<_>, Vec<_>) = hints
-            .iter()
-            .map(|hint| (hint.truncation, hint.mutation.clone()))
-            .unzip();
-        let request = encode(
-            &truncations,
-            &WriteRequest::new(
-                Fence {
-                    version,
-                    truncation: truncations.iter().copied().max(),
-                },
-                &mutations,
-            ),
-        );
-        drop(mutations);
-        if host == self.local.state().local.host_id {
-            return self.replica_service.apply_hints(&request, deadline).await;
-        }
-        let response = self.remote.call(host, &verb::HINTS, &request, deadline);
-        write_result(host, response.await)
-    }
-
-    /// Sends a part of a logged batch as hints, which a replica takes whatever the size of its commit log.
-    pub(crate) async fn send_as_hints(
-        &self,
-        state: &ShardView,
-        host: HostId,
-        mutations: &[Mutation],
-        deadline: Deadline,
-    ) -> Result<(), WriteError> {
-        let hints = Vec::from_iter(mutations.iter().map(|mutation| Hint {
-            mutation: mutation.clone(),
-            truncation: state.last_truncation([mutation.table]),
-            began: self.clock.newest_time(),
-            retention: Retention::OnlyCopy,
-        }));
-        let mut unsent = vec![hints.as_slice()];
-        while let Some(part) = unsent.pop() {
-            let sending = self.send_hints(host, part, state.topology.version, deadline);
-            match sending.await {
-                Err(WriteError::TooLarge(_)) if part.len() > 1 => {
-                    let (first, second) = part.split_at(part.len() / 2);
-                    unsent.extend([second, first]);
-                }
-                sent => sent?,
-            }
-        }
-        Ok(())
     }
 
     /// Sends what a replay of the only copies of all shards would deliver. It reads only the queues that may have one.

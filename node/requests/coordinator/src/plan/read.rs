@@ -10,7 +10,7 @@ use cql_types::{Consistency, PartitionKey, ShardId, Token};
 use node_cluster::ClusterFeature;
 use node_paxos::state_row;
 use node_replica::{ReadCause, ReadError, Route, Scope, ShardView, keys_of_single_rows};
-use system_tables::system::batchlog;
+use system_tables::system::{batchlog, messina_pending_writes};
 
 use super::planner::Planner;
 use crate::quorum::{check_single_replica, needs_one_replica};
@@ -24,6 +24,8 @@ pub enum ReadPath<'p> {
     VirtualTable,
     /// `system.batchlog` is made of the rows of `system.batchlog_v2`.
     BatchlogV1,
+    /// `system.messina_pending_writes` is made of the batchlog and the queues of hints.
+    PendingWrites,
     /// This node's mutation fragments of a base table are read, whatever the level is.
     MutationFragments(&'p Arc<Table>),
     /// The stored partitions of each stream of a CDC log are merged.
@@ -218,6 +220,8 @@ fn plan_system_read<'p>(planner: Planner<'p>, table: &Table) -> Result<ReadPath<
         Some(KeyspaceKind::System | KeyspaceKind::Virtual) => {
             Ok(if table.id == batchlog::TABLE.id() {
                 ReadPath::BatchlogV1
+            } else if table.id == messina_pending_writes::TABLE.id() {
+                ReadPath::PendingWrites
             } else if (planner.is_virtual)(table.id) {
                 ReadPath::VirtualTable
             } else {
@@ -303,7 +307,7 @@ impl fmt::Display for ReadPath<'_> {
         match self {
             Self::CachedSystemTable => f.write_str("a read of a cached system table"),
             Self::VirtualTable => f.write_str("a read of a virtual table"),
-            Self::BatchlogV1 => f.write_str("a scan of the stored batchlog"),
+            Self::BatchlogV1 | Self::PendingWrites => f.write_str("a scan of the stored batchlog"),
             Self::MutationFragments(_) => f.write_str("a read of this node's mutation fragments"),
             Self::VectorSearch(replicas) => write!(f, "a vector search on {replicas}"),
             Self::CdcLog(replicas) => write!(f, "a merge of CDC streams from {replicas}"),

@@ -38,7 +38,7 @@ use super::response_handler::{
     WriteResponseHandler, may_be_applied,
 };
 use crate::background::BackgroundTasks;
-use crate::hints::{HintManager, HintReceipt, Retention};
+use crate::hints::{HintManager, HintReceipt, Retention, mark_for_copy};
 use crate::options::CoordinatorOptions;
 use crate::plan::WritePath;
 use crate::quorum::{Quorum, Verdict};
@@ -466,7 +466,10 @@ impl InFlightWrites {
             } else {
                 Retention::Window
             };
-            let mutations = handler.request.mutations();
+            let mut mutations = handler.request.mutations();
+            if handler.quorum.verdict() != Verdict::Reached {
+                mark_for_copy(&mut mutations);
+            }
             let receipt = self
                 .hints
                 .submit(&handler.state, *host, mutations, began(), retention);

@@ -1,0 +1,48 @@
+//! `system.messina_pending_writes`: the writes that this node has stored and may still replay, for those who wait for them.
+
+use cql_mutation::ReadCommand;
+use node_cluster::SystemTableCache;
+use node_replica::{LogPosition, ReadCause, ReadError, ReadPage};
+use system_tables::Timestamp;
+use system_tables::system::messina_pending_writes::{Key, Row, TABLE, insert};
+
+use crate::batchlog::BatchlogManager;
+use crate::hints::HintManager;
+
+pub(crate) async fn read(
+    command: &ReadCommand,
+    batchlog: &BatchlogManager,
+    hints: &HintManager,
+) -> Result<ReadPage, ReadError> {
+    let failed = |why: String| ReadError::Failed(ReadCause::VirtualTable(why.into()));
+    // Before the hints, since a batch at ANY becomes hints before its entry is removed.
+    let batches = batchlog.oldest_entries().await.map_err(failed)?;
+    if let Some(oldest) = batches.values().min() {
+        batchlog.hasten_replay(*oldest);
+    }
+    if hints.backlog().only_copies().is_none() {
+        let why = "the node has not read the hints of its previous run yet; try again";
+        return Err(failed(why.to_owned()));
+    }
+    let batches = batches
+        .into_iter()
+        .map(|(table, logged)| ("batch", table.0, logged.0.saturating_mul(1_000)));
+    let queues = hints.backlog().delivered_until().into_iter();
+    let queues = queues.map(|(target, until)| ("hint", target.0, until.millis().max(0)));
+    let (mut rows, now) = (SystemTableCache::default(), hints.clock.newest_time());
+    for (kind, id, millis) in batches.chain(queues) {
+        let key = Key {
+            kind: kind.to_owned(),
+        };
+        let since = Timestamp(millis);
+        let mutations = insert(&key, &Row { id, since }, now).into_mutations();
+        let mutations = mutations.map_err(|error| failed(error.to_string()))?;
+        for mutation in &mutations {
+            rows.apply(mutation);
+        }
+    }
+    Ok(ReadPage::of(
+        rows.read(command, TABLE.schema()),
+        LogPosition::NONE,
+    ))
+}
