@@ -7,7 +7,7 @@ import time
 from datetime import datetime
 
 import pytest
-from cassandra import InvalidRequest
+from cassandra import InvalidRequest, Unauthorized
 from cassandra.auth import PlainTextAuthProvider
 from pairs import BOTH_KINDS, EVENTUAL, STRONG, Pair, Side, wait
 from test_copy import faulty
@@ -317,7 +317,7 @@ def test_a_switch_and_the_switch_back_lose_no_write_and_copy_nothing(pair):
             run.kill()
             switch = direction.follow("--switch").end()
             acknowledged = set(journal)
-            assert "Promoted 2 tables, with every write of the source." in switch.text()
+            assert "Promoted 2 tables, with every write that the source has acknowledged at QUORUM." in switch.text()
             assert acknowledged <= {k for (k,) in direction.standby.rows("events", "k")}
             assert "messina promote" in direction.source.refusal("DELETE FROM $events WHERE k = 0")
             # The reversed follower begins with a backlog.
@@ -370,3 +370,32 @@ def test_a_switch_without_all_permissions_leaves_the_source_writable(start, conn
             assert not source.standby_tables()
             source.cql("UPDATE $a SET v = 2 WHERE k = 1")
     target[1].execute(f"DROP KEYSPACE {keyspace}")
+
+
+def test_a_follower_with_grants_on_its_tables_has_only_their_positions(start, connect, spawn, node, session, keyspace):
+    source = Side(node, session, keyspace)
+    fill(source, STRONG, "ab")
+    with start(authenticator="PasswordAuthenticator", authorizer="CassandraAuthorizer") as cluster:
+        (guarded,) = cluster.nodes
+        address = f"{guarded.address}:{guarded.port}"
+        with connect(address, auth_provider=PlainTextAuthProvider("cassandra", "cassandra")) as admin:
+            standby = Side(guarded, admin, keyspace)
+            standby.create_keyspace()
+            for name in "ab":
+                standby.cql(TABLE % (name, STRONG), f"CREATE ROLE {name} WITH LOGIN = true AND PASSWORD = '{name}'")
+                standby.cql(*(f"GRANT {permission} ON ${name} TO {name}" for permission in ("SELECT", "MODIFY", "ALTER")))
+            pair = Pair(spawn, source, standby, [])
+
+            def catch_up(role, other):
+                pair.catch_up("--standby", "--to-username", role, "--to-password", role, "--exclude", f"{keyspace}.{other}")
+
+            catch_up("a", "b")
+            catch_up("b", "a")
+            source.cql("UPDATE $a SET v = 2 WHERE k = 1")
+            catch_up("a", "b")
+            assert pair.is_equal("a", "b")
+            row = f"messina_standby WHERE table_id = {standby.standby_tables('table_id')['b']}"
+            with connect(address, auth_provider=PlainTextAuthProvider("a", "a")) as own:
+                for statement in f"DELETE FROM ${row}", f"SELECT written FROM ${row}":
+                    with pytest.raises(Unauthorized, match=f"table {keyspace}.b"):
+                        Side(guarded, own, keyspace).cql(statement)

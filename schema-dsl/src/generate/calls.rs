@@ -333,6 +333,11 @@ impl<'a> TableCalls<'a> {
                 .documented("The write time, which all rows of one write to a partition share."),
             self.native("cdc$ttl", Native::BigInt, true)
                 .documented("The TTL of the written values, in seconds."),
+            self.native("cdc$preimage", Native::Text, true).documented(
+                "In the delta of a row, `full`, `true` or `false`. With `false`, a missing pre-image does not mean a new row.",
+            ),
+            self.native("cdc$postimage", Native::Boolean, true)
+                .documented("In an insert or update, whether a post-image follows."),
         ];
         columns.extend(self.columns().flat_map(|one| logged(self.model, one)));
         let cql = format!(
