@@ -241,9 +241,22 @@ def viewed(session):
     return list(session.execute("SELECT k, a FROM v WHERE name = 'x'"))
 
 
-@pytest.mark.parametrize("options", [STRONG, ""], ids=["strong", "eventual"])
-def test_a_view_that_refuses_a_row_is_built_after_the_rows(clusters, options):
-    rows = store_row_that_its_view_refuses(clusters, options)
+def test_the_view_of_an_eventually_consistent_table_stays_since_a_build_could_leave_out_rows(clusters, start, connect):
+    rows = store_row_that_its_view_refuses(clusters, "")
+    clusters.source("DROP MATERIALIZED VIEW v; ALTER TABLE t ADD b blob")
+    store(clusters, "UPDATE t SET b = ? WHERE k = 1", bytes(1_200_000))
+    clusters.source(VIEW % "*")
+    for mode in (), RECONCILE:
+        output = clusters.copy(*mode, CONSENT, status=1)
+        assert "raise commitlog_segment_size_in_mb" in output and "suspending" not in output
+    with start(commitlog_segment_size_in_mb=16) as roomy, connect(to := f"{roomy.nodes[0].address}:{roomy.port}") as new:
+        assert "1 row equal" in clusters.copy(to=to)
+        new.set_keyspace(clusters.keyspace)
+        assert viewed(new) == rows
+
+
+def test_a_view_that_refuses_a_row_is_built_after_the_rows(clusters):
+    rows = store_row_that_its_view_refuses(clusters)
     clusters.source("ALTER TABLE t ALTER name MASKED WITH DEFAULT; ALTER MATERIALIZED VIEW v WITH comment = 'by name'")
     output = clusters.copy()
     assert "suspending the view v" in output and "with no difference" in output
@@ -263,14 +276,13 @@ def test_a_unique_index_is_suspended_only_if_dropping_the_views_is_not_enough(cl
     assert viewed(clusters.sessions[1]) == rows
 
 
-@pytest.mark.parametrize(("mode", "options"), [((), STRONG), (RECONCILE, "")], ids=["copy", "reconcile"])
-def test_the_view_of_a_table_in_use_is_suspended_only_with_consent(clusters, mode, options):
-    rows = store_row_that_its_view_refuses(clusters, options)
+def test_the_view_of_a_table_in_use_is_suspended_only_with_consent(clusters):
+    rows = store_row_that_its_view_refuses(clusters)
     clusters.copy("--only", "schema")
     clusters.both("INSERT INTO t (k, name) VALUES (2, 'y')")
-    output = clusters.copy(*mode, status=1)
+    output = clusters.copy(status=1)
     assert f"pass {CONSENT} to suspend the views" in output and "suspending" not in output
-    clusters.copy(*mode, CONSENT)
+    clusters.copy(CONSENT)
     assert_same_table(clusters)
     assert viewed(clusters.sessions[1]) == rows
 

@@ -133,6 +133,8 @@ impl<'a> Rules<'a> {
         for (_, kind, name, statement) in &described {
             let statement = statement.as_deref().unwrap_or_default();
             let (kind, noun, keyword) = match kind.as_str() {
+                // The build of an eventually consistent view leaves out a row that is too large, and ends all the same.
+                "materialized_view" if to.takes_times => continue,
                 "materialized_view" => (Kind::View, "view", "MATERIALIZED VIEW"),
                 "index" if statement.starts_with("CREATE UNIQUE ") => {
                     (Kind::UniqueIndex, "index", "INDEX")
