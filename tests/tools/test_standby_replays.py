@@ -1,5 +1,6 @@
 """A planned switch while the source has hints or logged batches to replay."""
 
+import time
 from contextlib import ExitStack
 from urllib.request import Request, urlopen
 
@@ -9,6 +10,7 @@ from cassandra import ConsistencyLevel, RequestExecutionException
 from cassandra.query import SimpleStatement
 from messina.node import start_all
 from pairs import EVENTUAL, Pair, Side, wait
+from test_copy import faulty
 
 FAIL_REPLAY = "storage_proxy_fail_replay_batch"
 
@@ -96,3 +98,32 @@ def test_hints_for_a_dead_replica_do_not_keep_a_switch_from_going_on(source_of):
     wait(lambda: pair.source.cql("SELECT target FROM system.messina_hints"))
     assert f"cannot reach these nodes of the source: {nodes[2].address}." in pair.follow("--switch").end().text()
     assert keys(pair.standby) == [1]
+
+
+def test_a_switch_through_one_mapped_port_names_the_nodes_that_it_cannot_ask(source_of):
+    nodes, (pair, *_) = source_of(3)
+    with faulty(pair.source.address, lambda _: False) as proxy:
+        pair.source.address = proxy
+        output = pair.follow("--switch").end().text()
+    named = output.partition("cannot reach these nodes of the source: ")[2].partition(". If")[0]
+    assert set(named.split(", ")) == {node.address for node in nodes[1:]}
+
+
+def test_readers_of_pending_writes_do_not_repeat_a_failed_replay_each_second(source_of):
+    nodes, pairs = source_of(3)
+    for node in nodes:
+        inject(node, FAIL_REPLAY)
+    inject(nodes[0], "batch_logged")
+    with pytest.raises(RequestExecutionException):
+        write(pairs[0].source, "BEGIN BATCH INSERT INTO $t (k) VALUES (1); INSERT INTO $t (k) VALUES (2) APPLY BATCH")
+
+    def failed_rounds():
+        for pair in pairs:
+            pair.source.cql("SELECT kind FROM system.messina_pending_writes")
+        return max(node.log_file.read_text().count("failed to replay logged batches to all replicas") for node in nodes)
+
+    wait(failed_rounds)
+    end = time.monotonic() + 6
+    while time.monotonic() < end:
+        assert failed_rounds() <= 2
+        time.sleep(0.2)

@@ -16,7 +16,7 @@ pub(crate) async fn read(
 ) -> Result<ReadPage, ReadError> {
     let failed = |why: String| ReadError::Failed(ReadCause::VirtualTable(why.into()));
     // Before the hints, since a batch at ANY becomes hints before its entry is removed.
-    let batches = batchlog.oldest_entries().await.map_err(failed)?;
+    let batches = batchlog.oldest_entries_for_client().await.map_err(failed)?;
     if let Some(oldest) = batches.values().min() {
         batchlog.hasten_replay(*oldest);
     }
@@ -29,8 +29,11 @@ pub(crate) async fn read(
         .map(|(table, logged)| ("batch", table.0, logged.0.saturating_mul(1_000)));
     let queues = hints.backlog().delivered_until().into_iter();
     let queues = queues.map(|(target, until)| ("hint", target.0, until.millis().max(0)));
+    // A client may not know which node it has reached. No stored hint is later than this time, even if the clock went back.
+    let (host, time) = (hints.local.state().local.host_id, hints.clock.write_time());
+    let node = [("node", host.0, time.millis())];
     let (mut rows, now) = (SystemTableCache::default(), hints.clock.newest_time());
-    for (kind, id, millis) in batches.chain(queues) {
+    for (kind, id, millis) in batches.chain(queues).chain(node) {
         let key = Key {
             kind: kind.to_owned(),
         };

@@ -19,11 +19,23 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The batches that are in flight under load end sooner, and need no message.
 const QUIET: Duration = Duration::from_secs(4);
 
+/// A row of `system.messina_pending_writes`.
+type Row = (String, Uuid, CqlTimestamp);
+
+/// What is waited for.
+struct Wait<'a> {
+    tables: &'a BTreeMap<Uuid, String>,
+    /// Whether these tables refuse writes.
+    is_fenced: bool,
+    /// For each node, its own time at its first response.
+    began: BTreeMap<Uuid, i64>,
+}
+
 /// What one look at all nodes has found.
 struct Found {
     /// One of the things that are left to wait for.
     pending: Option<String>,
-    /// The addresses of the nodes without a connection.
+    /// The addresses of the nodes that cannot be asked.
     unreachable: Vec<String>,
 }
 
@@ -31,14 +43,17 @@ struct Found {
 pub(super) async fn await_replays(
     source: &Cluster,
     tables: &BTreeMap<Uuid, String>,
+    is_fenced: bool,
     timeout: Duration,
 ) -> Result<Vec<String>, Error> {
-    let query = "SELECT toUnixTimestamp(now()) FROM system.local WHERE key = 'local'";
-    let rows: Vec<(i64,)> = source.query(query, ()).await?;
-    let (now,) = rows.first().ok_or("the source does not tell its time")?;
+    let mut wait = Wait {
+        tables,
+        is_fenced,
+        began: BTreeMap::new(),
+    };
     let (began, mut is_told) = (source.environment.monotonic(), false);
     loop {
-        let found = look(source, tables, now.saturating_add(SKEW_MILLIS)).await;
+        let found = wait.look(source).await;
         let Some(pending) = found.pending else {
             return Ok(found.unreachable);
         };
@@ -58,48 +73,90 @@ pub(super) async fn await_replays(
     }
 }
 
-async fn look(source: &Cluster, tables: &BTreeMap<Uuid, String>, until: i64) -> Found {
-    let state = source.session.get_cluster_state();
-    let nodes = state.get_nodes_info();
-    let (up, down): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| node.is_connected());
-    // The replay of a write that has missed its level brings it to all replicas, so a hint for one that is down adds nothing.
-    let describe = |kind: &str, id: Uuid| {
-        if kind == "batch" {
-            return tables
-                .get(&id)
-                .map(|name| format!("a logged batch for {name}"));
+/// The time of a node and what it has yet to replay, or `None` if another node has responded in its place.
+///
+/// The connections for a node that does not answer lead to the contact point, so only the response tells whose it is.
+async fn ask(source: &Cluster, host: Uuid) -> Result<Option<(i64, Vec<Row>)>, Error> {
+    let policy = SingleTargetLoadBalancingPolicy::new(NodeIdentifier::HostId(host), None);
+    let mut statement = Statement::new("SELECT kind, id, since FROM system.messina_pending_writes");
+    statement.set_load_balancing_policy(Some(policy));
+    let rows = select_all(&source.session, statement, (), Retry(1)).await;
+    let rows: Vec<Row> = rows.map_err(|failure| failure.error)?;
+    let own = rows
+        .iter()
+        .find(|(kind, id, _)| kind == "node" && *id == host);
+    let now = own.map(|(_, _, now)| now.0);
+    Ok(now.map(|now| (now, rows)))
+}
+
+impl Wait<'_> {
+    async fn look(&mut self, source: &Cluster) -> Found {
+        let state = source.session.get_cluster_state();
+        let nodes = state.get_nodes_info().iter();
+        let (up, mut unreachable): (Vec<_>, Vec<_>) = nodes.partition(|node| node.is_connected());
+        let responses = join_all(up.iter().map(|node| ask(source, node.host_id))).await;
+        let mut asked = Vec::new();
+        for (node, response) in up.into_iter().zip(responses) {
+            match response.transpose() {
+                Some(response) => asked.push((node, response)),
+                None => unreachable.push(node),
+            }
         }
-        let is_down = down.iter().any(|node| node.host_id == id);
-        (!is_down).then(|| format!("hints for the node {id}"))
-    };
-    let ask = async |host: Uuid| {
-        let policy = SingleTargetLoadBalancingPolicy::new(NodeIdentifier::HostId(host), None);
-        let mut statement =
-            Statement::new("SELECT kind, id, since FROM system.messina_pending_writes");
-        statement.set_load_balancing_policy(Some(policy));
-        let rows: Result<Vec<(String, Uuid, CqlTimestamp)>, _> =
-            select_all(&source.session, statement, (), Retry(1)).await;
-        match rows {
-            Ok(rows) => rows
-                .iter()
-                .filter(|(_, _, since)| since.0 <= until)
-                .find_map(|(kind, id, _)| describe(kind, *id))
-                .map(|what| format!("has yet to replay {what}")),
-            Err(failure) => Some(format!(
-                "does not tell what it has yet to replay ({})",
-                failure.error
-            )),
+        let down = Vec::from_iter(unreachable.iter().map(|node| node.host_id));
+        let mut pending = (asked.is_empty()).then(|| "no node of the source responds".to_owned());
+        for (node, response) in asked {
+            let what = match response {
+                Ok((now, rows)) => (self.awaited(node.host_id, now, &rows, &down))
+                    .map(|what| format!("has yet to replay {what}")),
+                Err(error) => Some(format!("does not tell what it has yet to replay ({error})")),
+            };
+            let ip = node.address.ip();
+            pending = pending.or_else(|| Some(format!("the source's node {ip} {}", what?)));
         }
-    };
-    let answers = join_all(up.iter().map(|node| ask(node.host_id))).await;
-    let pending = up.iter().zip(answers).find_map(|(node, answer)| {
-        answer.map(|what| format!("the source's node {} {what}", node.address.ip()))
-    });
-    Found {
-        pending: pending.or_else(|| {
-            up.is_empty()
-                .then(|| "no node of the source responds".to_owned())
-        }),
-        unreachable: Vec::from_iter(down.iter().map(|node| node.address.ip().to_string())),
+        let unreachable = unreachable.iter().map(|node| node.address.ip().to_string());
+        Found {
+            pending,
+            unreachable: unreachable.collect(),
+        }
+    }
+
+    /// Describes one of the rows of a node that the switch must wait for. `now` is the time of that node.
+    fn awaited(&mut self, host: Uuid, now: i64, rows: &[Row], down: &[Uuid]) -> Option<String> {
+        let until = self.began.entry(host).or_insert(now);
+        let until = until.saturating_add(SKEW_MILLIS);
+        rows.iter().find_map(|(kind, id, since)| match &**kind {
+            // The time of a batch is its coordinator's, and after the fence none is new, whatever that says.
+            "batch" if self.is_fenced || since.0 <= until => {
+                Some(format!("a logged batch for {}", self.tables.get(id)?))
+            }
+            // The replay of a write that has missed its level brings it to all replicas, so a hint for one that is down adds nothing.
+            "hint" if since.0 <= until && !down.contains(id) => {
+                Some(format!("hints for the node {id}"))
+            }
+            _ => None,
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wrong_clock_hides_nothing() {
+        const HOUR: i64 = 3_600_000;
+        let [right, ahead, table] = [1, 2, 3].map(Uuid::from_u128);
+        let tables = BTreeMap::from([(table, "k.t".to_owned())]);
+        let mut wait = Wait {
+            tables: &tables,
+            is_fenced: true,
+            began: BTreeMap::new(),
+        };
+        let batch = [("batch".to_owned(), table, CqlTimestamp(HOUR))];
+        assert!(wait.awaited(right, 0, &batch, &[]).is_some());
+        let hint = |since| [("hint".to_owned(), right, CqlTimestamp(since))];
+        assert!(wait.awaited(ahead, HOUR, &hint(HOUR), &[]).is_some());
+        let later = 2 * HOUR;
+        assert!(wait.awaited(ahead, later, &hint(later), &[]).is_none());
     }
 }

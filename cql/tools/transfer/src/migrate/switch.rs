@@ -92,13 +92,13 @@ impl<'a> Switch<'a> {
             }
             self.retry(async || self.check_standby().await).await?;
             // The application still writes, so it neither waits for a backlog nor suffers from a refusal.
-            self.await_replays(&definitions).await?;
+            self.await_replays(&definitions, false).await?;
             say(
                 "Making the source refuse writes. If this command fails and it does, run it again, or run `messina promote` on the source.",
             );
             self.retry(async || self.fence(&definitions).await).await?;
             fenced = ids;
-            let unreachable = self.await_replays(&definitions).await?;
+            let unreachable = self.await_replays(&definitions, true).await?;
             if !unreachable.is_empty() {
                 warn(&format!(
                     "warning: cannot reach these nodes of the source: {}. If they have hints or logged batches of writes that \
@@ -112,13 +112,23 @@ impl<'a> Switch<'a> {
     }
 
     /// Hints and logged batches pass the fence, so the last changes must follow them. Returns the nodes that it cannot ask.
-    async fn await_replays(&self, definitions: &Definitions) -> Result<Vec<String>, Error> {
+    async fn await_replays(
+        &self,
+        definitions: &Definitions,
+        is_fenced: bool,
+    ) -> Result<Vec<String>, Error> {
         let mut tables = BTreeMap::new();
         for definition in takeover::followed(self.context, definitions) {
             tables.insert(uuid(&definition.id)?, definition.table.quoted());
         }
         let timeout = REPLAY_TIMEOUT.min(self.context.settings.retry_timeout);
-        Box::pin(await_replays(self.context.from, &tables, timeout)).await
+        Box::pin(await_replays(
+            self.context.from,
+            &tables,
+            is_fenced,
+            timeout,
+        ))
+        .await
     }
 
     /// The source would never get what others have written to the standby, and would lose an index that this lacks.

@@ -46,6 +46,8 @@ pub struct BatchlogLock {
     pub(super) mutex: Arc<tokio::sync::Mutex<()>>,
     /// Somebody waits for the next periodic scan.
     pub(super) is_awaited: Arc<Notify>,
+    /// Held by the one scan that runs for clients. It may be long, so they must not take the turn of all virtual tables.
+    pub(super) for_clients: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl BatchlogManager {

@@ -24,7 +24,7 @@ use system_tables::types::BatchStage;
 use system_tables::{TableError, Timestamp};
 
 use super::entry::mutations_of;
-use super::manager::BatchlogManager;
+use super::manager::{BatchlogManager, RETRY_INTERVAL};
 use super::replay::{ALL_PARTITIONS, PERIOD, ReplayStats, entries_in, is_replicated};
 use super::version_1;
 use crate::clock_check::await_checked_clock;
@@ -66,9 +66,10 @@ impl BatchlogManager {
             })
             .await;
         let (mut cleaned, mut is_migrated, mut round) = (None, false, 0_u32);
+        let mut pause = AWAITED_PAUSE;
         loop {
             round = round.wrapping_add(1);
-            self.await_round().await;
+            self.await_round(pause).await;
             await_checked_clock(&self.clock).await;
             let _alone = self.scanning.mutex.lock().await;
             is_migrated = is_migrated || version_1::migrate(self).await;
@@ -79,7 +80,14 @@ impl BatchlogManager {
             let cleanup =
                 is_migrated && round.is_multiple_of(self.options.get().replays_per_cleanup);
             tracing::debug!(cleanup, "starting batchlog replay");
-            match self.replay_round(&mut cleaned, cleanup).await {
+            let replayed = self.replay_round(&mut cleaned, cleanup).await;
+            // Each attempt writes the batches that are left to their replicas and feeds again, and any role can ask for one.
+            pause = if replayed.is_ok() {
+                AWAITED_PAUSE
+            } else {
+                RETRY_INTERVAL
+            };
+            match replayed {
                 Ok(0) => tracing::debug!(
                     all_replayed = true,
                     "batchlog replay found nothing to replay"
@@ -95,8 +103,8 @@ impl BatchlogManager {
     }
 
     /// A round begins early when a node is excluded: its batches may have their last batchlog entry here.
-    /// It also does after [`Self::hasten_replay`].
-    async fn await_round(&self) {
+    /// It also does a `pause` after [`Self::hasten_replay`].
+    async fn await_round(&self, pause: Duration) {
         let count = |state: &ClusterState| {
             state
                 .topology
@@ -119,7 +127,7 @@ impl BatchlogManager {
             tokio::select! {
                 biased;
                 () = excluded => {}
-                () = self.scanning.is_awaited.notified() => tokio::time::sleep(AWAITED_PAUSE).await,
+                () = self.scanning.is_awaited.notified() => tokio::time::sleep(pause).await,
             }
         };
         let _early_or_not = Deadline::after(PERIOD).run(early).await;
@@ -183,6 +191,14 @@ impl BatchlogManager {
             let found = self.find_oldest_entries().await;
             found.map_err(|error| error.to_string())
         })
+    }
+
+    /// [`Self::oldest_entries`], for one client of the node at a time.
+    pub(crate) async fn oldest_entries_for_client(
+        &self,
+    ) -> Result<BTreeMap<TableId, Seconds>, String> {
+        let _alone = self.scanning.for_clients.lock().await;
+        self.oldest_entries().await
     }
 
     async fn find_oldest_entries(&self) -> Result<BTreeMap<TableId, Seconds>, ReplayError> {

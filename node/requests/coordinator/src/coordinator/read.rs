@@ -443,11 +443,8 @@ impl Coordinator {
     fn read_pending_writes(&self, command: &ReadCommand, options: RequestOptions) -> PendingRead {
         let (batchlog, hints) = (Rc::clone(&self.batchlog), Rc::clone(&self.hints));
         let deadline = ReadDeadline::after(self.reader.page_timeout(command, options));
-        let (system, command) = (Rc::clone(&self.system), command.clone());
-        let reading = async move {
-            let _slot = system.acquire_slot().await;
-            pending_writes::read(&command, &batchlog, &hints).await
-        };
+        let command = command.clone();
+        let reading = async move { pending_writes::read(&command, &batchlog, &hints).await };
         Box::pin(async move {
             let page = deadline.at.run(reading).await;
             page.map_err(|_| deadline.timed_out())?

@@ -4,13 +4,15 @@
 //! all replicas a copy under the present time. The hint of an acknowledged write needs none.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use cql_mutation::Mutation;
-use cql_mutation::cdc::copy_if_late;
+use cql_mutation::cdc::{MAX_DELAY_MICROS, copy_if_late};
 use cql_types::HostId;
 use futures_util::future::join_all;
 use node_env::Deadline;
 use node_replica::WriteError;
+use smallvec::SmallVec;
 
 use super::manager::{Hint, HintManager, recipients};
 
@@ -43,16 +45,17 @@ impl HintManager {
         for _ in 0..COPIES_MAX {
             let now = self.clock.newest_time();
             hints.retain_mut(|hint| copy_if_late(&mut hint.mutation.update, now));
-            if hints.is_empty() {
+            if hints.is_empty() || self.send_copies(&hints, deadline).await? {
                 break;
             }
-            self.send_copies(&hints, deadline).await?;
         }
         Ok(())
     }
 
     /// One replica that fails must not hold up the queue of another, so this fails only if a quorum may lack a copy.
-    async fn send_copies(&self, hints: &[Hint], deadline: Deadline) -> Result<(), WriteError> {
+    /// Returns whether each quorum had them before a feed could pass their time.
+    async fn send_copies(&self, hints: &[Hint], deadline: Deadline) -> Result<bool, WriteError> {
+        let in_time = Deadline::after(Duration::from_micros(MAX_DELAY_MICROS.unsigned_abs()));
         let (state, hold) = (self.local.state(), self.local.replica().hold_version());
         let replicas = hints
             .iter()
@@ -67,20 +70,60 @@ impl HintManager {
             }
         }
         drop(state);
-        let calls = by_host
-            .iter()
-            .map(|(host, hints)| self.send_deliverable(*host, hints, hold.version(), deadline));
-        let (mut reached, mut outcome) = (BTreeSet::new(), Ok(()));
-        let results = join_all(calls).await;
-        for (host, sent) in by_host.keys().zip(results) {
-            match sent {
-                Ok(_) => _ = reached.insert(*host),
-                Err(error) => outcome = Err(error),
+        let send = async |host: HostId, hints: &[Hint]| {
+            let sent = self
+                .send_deliverable(host, hints, hold.version(), deadline)
+                .await;
+            (host, sent.map(|_| !in_time.has_passed()))
+        };
+        let results = join_all(by_host.iter().map(|(host, hints)| send(*host, hints))).await;
+        judge(&replicas, results)
+    }
+}
+
+/// The result of [`HintManager::send_copies`], from the replicas of each hint and whether each node took its copies in time.
+fn judge(
+    replicas: &[SmallVec<HostId, 3>],
+    results: Vec<(HostId, Result<bool, WriteError>)>,
+) -> Result<bool, WriteError> {
+    let (mut reached, mut in_time, mut failure) = (BTreeSet::new(), BTreeSet::new(), None);
+    for (host, result) in results {
+        match result {
+            Ok(is_in_time) => {
+                reached.insert(host);
+                in_time.extend(is_in_time.then_some(host));
             }
+            Err(error) => failure = Some(error),
         }
-        let is_in_each_quorum = replicas.iter().all(|hosts| {
-            2 * hosts.iter().filter(|host| reached.contains(*host)).count() >= hosts.len()
-        });
-        if is_in_each_quorum { Ok(()) } else { outcome }
+    }
+    let is_in_each_quorum = |nodes: &BTreeSet<HostId>| {
+        replicas.iter().all(|hosts| {
+            2 * hosts.iter().filter(|host| nodes.contains(*host)).count() >= hosts.len()
+        })
+    };
+    match failure {
+        Some(error) if !is_in_each_quorum(&reached) => Err(error),
+        _ => Ok(is_in_each_quorum(&in_time)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_types::Uuid;
+    use node_replica::WriteCause;
+
+    use super::*;
+
+    #[test]
+    fn a_stalled_replica_makes_no_copy_late_that_the_others_took_in_time() {
+        let hosts = [1, 2, 3].map(|number| HostId(Uuid::from_u128(number)));
+        let stalled = || Err(WriteError::Failed(WriteCause::HintsTimedOut));
+        let of = |results: [Result<bool, WriteError>; 3]| {
+            let results = hosts.into_iter().zip(results).collect();
+            judge(&[SmallVec::from_iter(hosts)], results).ok()
+        };
+        assert_eq!(of([Ok(true), Ok(true), stalled()]), Some(true));
+        assert_eq!(of([Ok(true), Ok(false), stalled()]), Some(false));
+        assert_eq!(of([Ok(true), stalled(), stalled()]), None);
     }
 }
