@@ -220,8 +220,9 @@ impl SpaceFacts {
             if !injected_bug!(self.bugs, PurgeDuringHold) {
                 options.repaired_before = options.repaired_before.min(self.placed.held_since);
             }
-            if self.holds(space, Fact::Single) {
-                // Only their age rules out the hints and batches of other nodes.
+            let has_late_source = table.is_followed() && !table.options.transactional_mode.is_on();
+            if self.holds(space, Fact::Single) || has_late_source {
+                // Only their age rules out the hints and batches of other nodes, or of the source.
                 options.gc_grace_s = options.gc_grace_s.max(table.options.gc_grace_seconds);
             }
         }
@@ -291,7 +292,7 @@ fn reassigned_tokens(old: &Arc<[SpaceAssignment]>, new: &Arc<[SpaceAssignment]>)
 
 #[cfg(test)]
 mod tests {
-    use cql_schema::TombstoneGcMode;
+    use cql_schema::{Standby, StandbyState, TombstoneGcMode};
     use cql_types::{CqlType, ShardId, Uuid};
     use node_cluster::{TabletReplica, even_last_tokens};
     use node_env::{Rng as _, SeededRng};
@@ -398,6 +399,31 @@ mod tests {
             for place in placed.places.iter().filter(|place| !place.is_pending) {
                 assert_eq!(told[&place.space], expected(&placed, place.space));
             }
+        }
+    }
+
+    #[test]
+    fn a_followed_table_keeps_its_tombstones_for_the_late_writes_of_the_source() {
+        let mut placed = placed(1);
+        let mut facts = SpaceFacts::new(&placed, HOST, InjectedBugs::NONE);
+        let whole_s = placed.table.options.gc_grace_seconds;
+        for (state, grace_s) in [
+            (StandbyState::Copying, whole_s),
+            (StandbyState::Following, whole_s),
+            (StandbyState::Promoted, 0),
+        ] {
+            Arc::make_mut(&mut placed.table).dependents.standby = Some(Arc::new(Standby {
+                state,
+                since: WriteTime(1),
+                fenced_at: WriteTime(1),
+                follower: Uuid::from_u128(1),
+                source: "main".to_owned(),
+                source_table: Uuid::from_u128(2),
+                is_read_only: true,
+                whole_until: None,
+                cause: None,
+            }));
+            assert_eq!(facts.update(&placed).options[&Space(1)].gc_grace_s, grace_s);
         }
     }
 
