@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use cql_protocol::ErrorCode;
-use messina_tests::client::one;
+use messina_tests::client::{ClientError, one};
 use node_env::files::Crash;
 use test_seeds::by_length;
 
@@ -42,10 +42,9 @@ fn nothing_is_lost_silently_when_logs_are_corrupted() {
 /// Partitions of the table that is damaged.
 const PARTITIONS: i32 = 20;
 
-async fn rows(client: &mut Client, pk: i32) -> Result<BTreeSet<Vec<u8>>, ErrorCode> {
+async fn rows(client: &mut Client, pk: i32) -> Result<BTreeSet<Vec<u8>>, ClientError> {
     let text = format!("SELECT ck FROM k.t WHERE pk = {pk}");
-    let response = client.query_with(&text, &one()).await;
-    let response = response.map_err(|error| error.code().unwrap())?;
+    let response = client.query_with(&text, &one()).await?;
     let cells = response.cells().into_iter().flatten();
     Ok(cells.flatten().collect())
 }
@@ -103,8 +102,8 @@ async fn run_with_corruption(seed: u64) -> Option<bool> {
     for pk in 0..PARTITIONS {
         match rows(&mut client, pk).await {
             Ok(rows) => assert_eq!(rows.len(), 3, "seed {seed}, partition {pk}"),
-            Err(code) => {
-                assert_eq!(code, ErrorCode::ReadFailure);
+            Err(error) => {
+                assert_eq!(error.code(), Some(ErrorCode::ReadFailure));
                 damaged.push(pk);
             }
         }
@@ -118,8 +117,18 @@ async fn run_with_corruption(seed: u64) -> Option<bool> {
         }
         flush_and_clean_up(&node).await;
     }
+    // No insert replaces a damaged range tombstone, so reads fail until the range is deleted again.
+    for &pk in &damaged {
+        if let Err(error) = rows(&mut client, pk).await {
+            assert_eq!(error.code(), Some(ErrorCode::ReadFailure));
+            let text = format!("DELETE FROM k.t WHERE pk = {pk} AND ck > 2");
+            client.query(&text).await.unwrap();
+            flush_and_clean_up(&node).await;
+        }
+    }
     for pk in 0..PARTITIONS {
-        let rows = rows(&mut client, pk).await.unwrap();
+        let rows = rows(&mut client, pk).await;
+        let rows = rows.unwrap_or_else(|error| panic!("seed {seed}, partition {pk}: {error}"));
         let expected = if damaged.contains(&pk) { 3..=5 } else { 3..=3 };
         assert!(
             expected.contains(&rows.len()),
