@@ -40,6 +40,7 @@ pub(crate) use late_copies::mark_for_copy;
 pub use manager::HintManager;
 pub(crate) use manager::{HintQueues, HintReceipt, Retention, lifetime_s};
 pub use missed_writes::{Missed, MissedWrites};
+pub(crate) use send::HintSender;
 
 impl HintManager {
     /// Stores and replays the hints of this shard; never ends.

@@ -25,6 +25,7 @@ use system_tables::types::BatchStage;
 
 use super::entry::{MUTATIONS_PER_SLICE, mutations_of};
 use super::manager::{BatchlogManager, RETRY_INTERVAL, Recovery};
+use crate::hints::HintSender;
 use crate::injection_points::REPLAY_BATCH;
 use crate::quorum::Quorum;
 use crate::strong_write::StrongWrite;
@@ -386,7 +387,7 @@ impl BatchlogManager {
             Err(error)
                 if may_be_too_large(&error) && state.feature_enabled(ClusterFeature::FINALIZED) =>
             {
-                let hints = &self.writer.hints;
+                let hints = HintSender::of(&self.writer.hints);
                 let calls = by_host
                     .iter()
                     .map(|(host, part)| hints.send_as_hints(state, *host, part, deadline));

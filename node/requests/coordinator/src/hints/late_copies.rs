@@ -14,7 +14,8 @@ use node_env::Deadline;
 use node_replica::WriteError;
 use smallvec::SmallVec;
 
-use super::manager::{Hint, HintManager, recipients};
+use super::manager::{Hint, recipients};
+use super::send::HintSender;
 
 /// A copy that arrives late is made again, but further ones would only add to the load of slow replicas.
 const COPIES_MAX: u32 = 2;
@@ -34,7 +35,7 @@ pub(super) fn is_marked(hint: &Hint) -> bool {
     capture.is_some_and(|capture| capture.token.is_none())
 }
 
-impl HintManager {
+impl HintSender<'_> {
     /// Sends marked hints to all replicas that are up, unless a feed cannot have passed their time yet.
     /// A replica that is down and lacks the write has a marked hint of its own.
     pub(super) async fn copy_late_hints(
@@ -81,7 +82,7 @@ impl HintManager {
     }
 }
 
-/// The result of [`HintManager::send_copies`], from the replicas of each hint and whether each node took its copies in time.
+/// The result of [`HintSender::send_copies`], from the replicas of each hint and whether each node took its copies in time.
 fn judge(
     replicas: &[SmallVec<HostId, 3>],
     results: Vec<(HostId, Result<bool, WriteError>)>,

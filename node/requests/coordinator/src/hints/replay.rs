@@ -19,6 +19,7 @@ use super::backlog::Queue;
 use super::late_copies::is_marked;
 use super::manager::{Hint, HintManager, Retention, lifetime_s, recipients, send_timeout_s};
 use super::only_copies::{self, stamps_of, warn_of_discarded_values};
+use super::send::HintSender;
 use crate::clock_check::await_checked_clock;
 use crate::system_tables::ReplayError;
 
@@ -181,7 +182,9 @@ impl HintManager {
         let marked = Vec::from_iter(hints.iter().filter(|hint| is_marked(hint)).cloned());
         let deadline = self.send_deadline(&marked);
         let sent = self.send_to_replicas(queue.target, hints).await?;
-        self.copy_late_hints(marked, deadline).await?;
+        HintSender::of(self)
+            .copy_late_hints(marked, deadline)
+            .await?;
         self.counters.hints_sent.add(sent);
         self.counters.hints_discarded.add(found - sent);
         let removal = messina_hints::delete_range(&queue.key(), ..=last, self.clock.write_time());
@@ -267,7 +270,7 @@ impl HintManager {
         let mut discarded = 0;
         for (host, hints) in by_host {
             let deadline = self.send_deadline(&hints);
-            let sent = self
+            let sent = HintSender::of(self)
                 .send_deliverable(host, &hints, hold.version(), deadline)
                 .await?;
             discarded = discarded.max(hints.len() as u64 - sent);

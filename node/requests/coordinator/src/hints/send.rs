@@ -1,17 +1,36 @@
 //! Sends hints to one node.
 
+use std::rc::Rc;
+
 use cql_mutation::Mutation;
 use cql_types::HostId;
-use node_env::Deadline;
+use node_env::{Deadline, NodeClock};
 use node_replica::messages::hints::encode;
 use node_replica::messages::write::WriteRequest;
-use node_replica::{Fence, ShardView, WriteError};
+use node_replica::{Fence, LocalShards, ReplicaService, ShardView, WriteError};
 use node_rpc::verb;
 
 use super::manager::{Hint, HintManager, Retention};
-use crate::remote_replicas::write_result;
+use crate::remote_replicas::{RemoteReplicas, write_result};
 
-impl HintManager {
+/// Sends hints, whichever queue or batch they come from.
+pub(crate) struct HintSender<'a> {
+    pub(super) local: &'a LocalShards,
+    pub(super) remote: &'a RemoteReplicas,
+    pub(super) clock: &'a NodeClock,
+    replica_service: &'a Rc<ReplicaService>,
+}
+
+impl<'a> HintSender<'a> {
+    pub(crate) fn of(hints: &'a HintManager) -> Self {
+        Self {
+            local: &hints.local,
+            remote: &hints.remote,
+            clock: &hints.clock,
+            replica_service: &hints.replica_service,
+        }
+    }
+
     /// Sends hints, and returns how many. One that its node will never take is left out, or it would block the queue.
     /// But an only copy waits until its node has the memory for it.
     pub(super) async fn send_deliverable(
