@@ -1,4 +1,4 @@
-"""The code for CQL scripts from elsewhere passes its type checker. `check-schemas` runs this."""
+"""The code for CQL scripts from elsewhere passes its type checker."""
 
 import os
 import re
@@ -18,6 +18,10 @@ from projects import (
     typescript_project,
 )
 
+SCRIPTS = os.environ.get("CQL_SCRIPTS")
+
+pytestmark = pytest.mark.skipif(not SCRIPTS, reason="CQL_SCRIPTS names no folder of CQL scripts")
+
 
 @pytest.fixture(scope="module")
 def schemas(binary, tmp_path_factory):
@@ -27,7 +31,7 @@ def schemas(binary, tmp_path_factory):
     def tool(*arguments):
         return subprocess.run([binary.with_name("schema-dsl"), *arguments], capture_output=True, text=True, check=False)
 
-    for script in sorted(Path(os.environ["CQL_SCRIPTS"]).glob("*.cql")):
+    for script in sorted(Path(SCRIPTS).glob("*.cql")):
         name = "of_" + re.sub(r"\W", "_", script.stem)
         file, done = folder / f"{name}.tables", tool("import", script)
         file.write_text(done.stdout)
