@@ -36,7 +36,7 @@ use std::rc::Rc;
 use futures_util::future::LocalBoxFuture;
 
 pub use backlog::HintBacklog;
-pub(crate) use late_copies::mark_for_copy;
+pub(crate) use late_copies::{copy_in_time, mark_for_copy};
 pub use manager::HintManager;
 pub(crate) use manager::{HintQueues, HintReceipt, Retention, lifetime_s};
 pub use missed_writes::{Missed, MissedWrites};

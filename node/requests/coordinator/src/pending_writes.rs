@@ -28,9 +28,14 @@ pub(crate) async fn read(
         .into_iter()
         .map(|(table, logged)| ("batch", table.0, logged.0.saturating_mul(1_000)));
     let queues = hints.backlog().delivered_until().into_iter();
-    let queues = queues.map(|(target, until)| ("hint", target.0, until.millis().max(0)));
+    let state = hints.local.state();
+    let queues = queues.map(|(target, until)| {
+        let is_up = target == state.local.host_id || hints.remote.is_up(&state, target);
+        let kind = if is_up { "hint" } else { "hint_for_down_node" };
+        (kind, target.0, until.millis().max(0))
+    });
     // A client may not know which node it has reached. No stored hint is later than this time, even if the clock went back.
-    let (host, time) = (hints.local.state().local.host_id, hints.clock.write_time());
+    let (host, time) = (state.local.host_id, hints.clock.write_time());
     let node = [("node", host.0, time.millis())];
     let (mut rows, now) = (SystemTableCache::default(), hints.clock.newest_time());
     for (kind, id, millis) in batches.chain(queues).chain(node) {

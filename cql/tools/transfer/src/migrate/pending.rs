@@ -102,11 +102,11 @@ impl Wait<'_> {
                 None => unreachable.push(node),
             }
         }
-        let down = Vec::from_iter(unreachable.iter().map(|node| node.host_id));
+        let unasked = Vec::from_iter(unreachable.iter().map(|node| node.host_id));
         let mut pending = (asked.is_empty()).then(|| "no node of the source responds".to_owned());
         for (node, response) in asked {
             let what = match response {
-                Ok((now, rows)) => (self.awaited(node.host_id, now, &rows, &down))
+                Ok((now, rows)) => (self.awaited(node.host_id, now, &rows, &unasked))
                     .map(|what| format!("has yet to replay {what}")),
                 Err(error) => Some(format!("does not tell what it has yet to replay ({error})")),
             };
@@ -121,7 +121,13 @@ impl Wait<'_> {
     }
 
     /// Describes one of the rows of a node that the switch must wait for. `now` is the time of that node.
-    fn awaited(&mut self, host: Uuid, now: i64, rows: &[Row], down: &[Uuid]) -> Option<String> {
+    fn awaited(
+        &mut self,
+        host: Uuid,
+        now: i64,
+        rows: &[Row],
+        unreachable: &[Uuid],
+    ) -> Option<String> {
         let until = self.began.entry(host).or_insert(now);
         let until = until.saturating_add(SKEW_MILLIS);
         rows.iter().find_map(|(kind, id, since)| match &**kind {
@@ -130,7 +136,9 @@ impl Wait<'_> {
                 Some(format!("a logged batch for {}", self.tables.get(id)?))
             }
             // The replay of a write that has missed its level brings it to all replicas, so a hint for one that is down adds nothing.
-            "hint" if since.0 <= until && !down.contains(id) => {
+            // A node that only this command cannot reach is not down.
+            "hint_for_down_node" if unreachable.contains(id) => None,
+            "hint" | "hint_for_down_node" if since.0 <= until => {
                 Some(format!("hints for the node {id}"))
             }
             _ => None,
@@ -141,6 +149,23 @@ impl Wait<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn hints_are_awaited_unless_neither_side_reaches_their_node() {
+        let [holder, target] = [1, 2].map(Uuid::from_u128);
+        let mut wait = Wait {
+            tables: &BTreeMap::new(),
+            is_fenced: true,
+            began: BTreeMap::new(),
+        };
+        let mut is_awaited = |kind: &str, unreachable: &[Uuid]| {
+            let rows = [(kind.to_owned(), target, CqlTimestamp(0))];
+            wait.awaited(holder, 0, &rows, unreachable).is_some()
+        };
+        assert!(is_awaited("hint", &[target]));
+        assert!(is_awaited("hint_for_down_node", &[]));
+        assert!(!is_awaited("hint_for_down_node", &[target]));
+    }
 
     #[test]
     fn a_wrong_clock_hides_nothing() {

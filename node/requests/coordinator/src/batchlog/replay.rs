@@ -25,7 +25,7 @@ use system_tables::types::BatchStage;
 
 use super::entry::{MUTATIONS_PER_SLICE, mutations_of};
 use super::manager::{BatchlogManager, RETRY_INTERVAL, Recovery};
-use crate::hints::HintSender;
+use crate::hints::{HintSender, copy_in_time};
 use crate::injection_points::REPLAY_BATCH;
 use crate::quorum::Quorum;
 use crate::strong_write::StrongWrite;
@@ -244,8 +244,9 @@ impl BatchlogManager {
         // A slice that one replica fails must not keep the rest from the others.
         let (mut rest, mut replayed) = (mutations.into_iter(), Ok(()));
         while rest.len() > 0 {
-            let slice = rest.by_ref().take(MUTATIONS_PER_SLICE).collect();
-            replayed = replayed.and(self.replay_slice(state, row, slice).await);
+            let slice = Vec::from_iter(rest.by_ref().take(MUTATIONS_PER_SLICE));
+            let replay = async || self.replay_slice(state, row, slice.clone()).await;
+            replayed = replayed.and(copy_in_time(replay).await);
             tokio::task::yield_now().await;
         }
         replayed?;
@@ -253,12 +254,13 @@ impl BatchlogManager {
     }
 
     /// Applies mutations, unless their tables were truncated since they were `checked`.
+    /// Returns whether their copies for feeds arrived in time.
     async fn replay_slice(
         &self,
         checked: &ShardView,
         row: &batchlog_v2::Row,
         mut mutations: Vec<Mutation>,
-    ) -> Result<(), WriteError> {
+    ) -> Result<bool, WriteError> {
         if self.is_past_grace(row.written_at, &mutations) {
             self.writer.hints.read_barrier.pass().await?;
         }
@@ -283,10 +285,7 @@ impl BatchlogManager {
             };
             self.local.replay(mutations, fence, deadline).await?;
         }
-        if has_copies && in_time.has_passed() {
-            return Err(WriteError::Unknown(WriteCause::CdcTooLate));
-        }
-        Ok(())
+        Ok(!has_copies || !in_time.has_passed())
     }
 
     /// The age of a batch by the time that its replay has arrived, in seconds.

@@ -17,8 +17,20 @@ use smallvec::SmallVec;
 use super::manager::{Hint, recipients};
 use super::send::HintSender;
 
-/// A copy that arrives late is made again, but further ones would only add to the load of slow replicas.
-const COPIES_MAX: u32 = 2;
+/// Calls `copy`, which tells whether its copies arrived before a feed could pass their time, and once more if not.
+///
+/// The replicas have the writes after the first call. So later failures must not keep a hint or a batch pending, which would
+/// add to the load of slow replicas and hold back the purging of tombstones.
+pub(crate) async fn copy_in_time(
+    mut copy: impl AsyncFnMut() -> Result<bool, WriteError>,
+) -> Result<(), WriteError> {
+    if !copy().await? && !matches!(copy().await, Ok(true)) {
+        tracing::warn!(
+            "replicas took a replayed write too slowly, so feeds may lack it; compare their targets with this cluster"
+        );
+    }
+    Ok(())
+}
 
 /// Marks the hints of a write that has missed its level. Every other hint names the token of a log partition, which its
 /// replica ignores, so the mark needs no other format.
@@ -43,14 +55,12 @@ impl HintSender<'_> {
         mut hints: Vec<Hint>,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
-        for _ in 0..COPIES_MAX {
+        copy_in_time(async || {
             let now = self.clock.newest_time();
             hints.retain_mut(|hint| copy_if_late(&mut hint.mutation.update, now));
-            if hints.is_empty() || self.send_copies(&hints, deadline).await? {
-                break;
-            }
-        }
-        Ok(())
+            Ok(hints.is_empty() || self.send_copies(&hints, deadline).await?)
+        })
+        .await
     }
 
     /// One replica that fails must not hold up the queue of another, so this fails only if a quorum may lack a copy.
@@ -114,6 +124,22 @@ mod tests {
     use node_replica::WriteCause;
 
     use super::*;
+
+    #[tokio::test]
+    async fn replicas_that_stay_slow_keep_no_replay_pending() {
+        let failed = || Err(WriteError::Failed(WriteCause::HintsTimedOut));
+        for (results, is_done) in [
+            (vec![Ok(true)], true),
+            (vec![Ok(false), Ok(true)], true),
+            (vec![Ok(false), Ok(false)], true),
+            (vec![Ok(false), failed()], true),
+            (vec![failed()], false),
+        ] {
+            let mut results = results.into_iter();
+            let copied = copy_in_time(async || results.next().unwrap()).await;
+            assert_eq!((copied.is_ok(), results.len()), (is_done, 0));
+        }
+    }
 
     #[test]
     fn a_stalled_replica_makes_no_copy_late_that_the_others_took_in_time() {
