@@ -37,7 +37,8 @@ pub(super) async fn page(
         Some(position) if position != *after => Ok(Page { position, ..page }),
         Some(_) | None => Err(Fault::permanent(format!(
             "the next change was logged without {option}, which --require asks for. \
-             To get such changes as they are, run without --require. Otherwise see that the table's option cdc has that setting. {}",
+             To get such changes as they are, run without --require until they have passed. \
+             Or skip them, once the table's option cdc has had that setting for 6 seconds. {}",
             feed.remedy
         ))),
     }
