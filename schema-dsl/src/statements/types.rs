@@ -84,7 +84,7 @@ pub fn differs_from_raw(model: &Model, ty: &Type) -> bool {
         || (parts(model, ty).into_iter()).any(|part| differs_from_raw(model, part))
 }
 
-/// Those of a user type or a named tuple.
+/// The fields of a user type or a named tuple.
 fn fields<'m>(model: &'m Model, ty: &Type) -> &'m [Field] {
     let declaration = if let Type::User { keyspace, name, .. } = ty {
         model.user_type(keyspace, name)
