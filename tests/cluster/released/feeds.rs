@@ -7,7 +7,7 @@ use messina_tests::client::SUPERUSER;
 use messina_tests::node::Node;
 use messina_tests::{HANG_TIMEOUT, program};
 use node_env::Deadline;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::{answer, recorded, unpack};
 
@@ -19,8 +19,22 @@ pub(super) async fn check_feeds(archive: &str, node: &Node) {
         let expected = feed["rows"].as_array().unwrap();
         let rows = changes_after(node, &table, &feed["position"], expected.len()).await;
         assert_eq!(rows, *expected, "{table}");
-        assert_eq!(resumed_output(archive, node, &table), feed["printed"]);
+        let printed = objects(feed["printed"].as_str().unwrap());
+        let mut resumed = objects(&resumed_output(archive, node, &table));
+        // The manual of the release allows later ones to add fields.
+        for (line, released) in resumed.iter_mut().zip(&printed) {
+            line.retain(|field, _| released.contains_key(field));
+        }
+        assert_eq!(resumed, printed);
     }
+}
+
+fn objects(lines: &str) -> Vec<Map<String, Value>> {
+    Vec::from_iter(
+        lines
+            .lines()
+            .map(|line| serde_json::from_str(line).unwrap()),
+    )
 }
 
 /// The first changes after a position, as the texts of `SELECT JSON`.
