@@ -15,6 +15,10 @@ use node_cluster::{RepairTimes, SpaceAssignment, Tablet, TabletMap, TokenRanges}
 use node_env::{InjectedBugs, injected_bug};
 use node_storage::SpaceOptions;
 
+/// The source of a standby replays a hint or a batch until its own repair covers it, however short `gc_grace_seconds` is.
+/// No repair of the standby covers such a write, so its tombstones last at least as long as by default.
+const FOLLOWED_GRACE_MIN_S: u32 = 10 * 24 * 3_600;
+
 /// A table with its tablets, and with its spaces on this node.
 #[derive(Clone)]
 pub(crate) struct Placed {
@@ -220,10 +224,12 @@ impl SpaceFacts {
             if !injected_bug!(self.bugs, PurgeDuringHold) {
                 options.repaired_before = options.repaired_before.min(self.placed.held_since);
             }
-            let has_late_source = table.is_followed() && !table.options.transactional_mode.is_on();
-            if self.holds(space, Fact::Single) || has_late_source {
-                // Only their age rules out the hints and batches of other nodes, or of the source.
-                options.gc_grace_s = options.gc_grace_s.max(table.options.gc_grace_seconds);
+            let whole_s = table.options.gc_grace_seconds;
+            if table.is_followed() && !table.options.transactional_mode.is_on() {
+                options.gc_grace_s = options.gc_grace_s.max(whole_s).max(FOLLOWED_GRACE_MIN_S);
+            } else if self.holds(space, Fact::Single) {
+                // Only their age rules out the hints and batches of other nodes.
+                options.gc_grace_s = options.gc_grace_s.max(whole_s);
             }
         }
         Some(options)
@@ -406,12 +412,13 @@ mod tests {
     fn a_followed_table_keeps_its_tombstones_for_the_late_writes_of_the_source() {
         let mut placed = placed(1);
         let mut facts = SpaceFacts::new(&placed, HOST, InjectedBugs::NONE);
-        let whole_s = placed.table.options.gc_grace_seconds;
-        for (state, grace_s) in [
-            (StandbyState::Copying, whole_s),
-            (StandbyState::Following, whole_s),
-            (StandbyState::Promoted, 0),
+        for (state, whole_s, grace_s) in [
+            (StandbyState::Copying, 60, 864_000),
+            (StandbyState::Following, 0, 864_000),
+            (StandbyState::Following, 900_000, 900_000),
+            (StandbyState::Promoted, 60, 0),
         ] {
+            Arc::make_mut(&mut placed.table).options.gc_grace_seconds = whole_s;
             Arc::make_mut(&mut placed.table).dependents.standby = Some(Arc::new(Standby {
                 state,
                 since: WriteTime(1),
