@@ -29,6 +29,7 @@ mod missed_writes;
 mod only_copies;
 mod replay;
 mod send;
+mod slow_replays;
 mod store;
 
 use std::rc::Rc;

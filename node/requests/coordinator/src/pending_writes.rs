@@ -34,11 +34,14 @@ pub(crate) async fn read(
         let kind = if is_up { "hint" } else { "hint_for_down_node" };
         (kind, target.0, until.millis().max(0))
     });
+    // After the queues and the batches, since a replay is noted before it leaves them.
+    let slow = hints.backlog().slow_replays().all().into_iter();
+    let slow = slow.map(|(table, time)| ("slow_replay", table.0, time.millis()));
     // A client may not know which node it has reached. No stored hint is later than this time, even if the clock went back.
     let (host, time) = (state.local.host_id, hints.clock.write_time());
     let node = [("node", host.0, time.millis())];
     let (mut rows, now) = (SystemTableCache::default(), hints.clock.newest_time());
-    for (kind, id, millis) in batches.chain(queues).chain(node) {
+    for (kind, id, millis) in batches.chain(queues).chain(slow).chain(node) {
         let key = Key {
             kind: kind.to_owned(),
         };

@@ -32,20 +32,22 @@ struct Wait<'a> {
 }
 
 /// What one look at all nodes has found.
-struct Found {
+pub(super) struct Found {
     /// One of the things that are left to wait for.
     pending: Option<String>,
     /// The addresses of the nodes that cannot be asked.
-    unreachable: Vec<String>,
+    pub(super) unreachable: Vec<String>,
+    /// The tables whose feeds may lack a replayed write, each with the millisecond of the last.
+    pub(super) slow_replays: BTreeMap<String, i64>,
 }
 
-/// Waits until the writes to these tables that nodes have stored so far are replayed. Returns the nodes that it cannot ask.
+/// Waits until the writes to these tables that nodes have stored so far are replayed.
 pub(super) async fn await_replays(
     source: &Cluster,
     tables: &BTreeMap<Uuid, String>,
     is_fenced: bool,
     timeout: Duration,
-) -> Result<Vec<String>, Error> {
+) -> Result<Found, Error> {
     let mut wait = Wait {
         tables,
         is_fenced,
@@ -54,8 +56,8 @@ pub(super) async fn await_replays(
     let (began, mut is_told) = (source.environment.monotonic(), false);
     loop {
         let found = wait.look(source).await;
-        let Some(pending) = found.pending else {
-            return Ok(found.unreachable);
+        let Some(pending) = &found.pending else {
+            return Ok(found);
         };
         let waited = source.environment.monotonic().saturating_sub(began);
         if waited >= timeout {
@@ -104,7 +106,14 @@ impl Wait<'_> {
         }
         let unasked = Vec::from_iter(unreachable.iter().map(|node| node.host_id));
         let mut pending = (asked.is_empty()).then(|| "no node of the source responds".to_owned());
+        let mut slow_replays = BTreeMap::new();
         for (node, response) in asked {
+            for (kind, id, time) in response.iter().flat_map(|(_, rows)| rows) {
+                if let Some(table) = self.tables.get(id).filter(|_| kind == "slow_replay") {
+                    let last = slow_replays.entry(table.clone()).or_insert(time.0);
+                    *last = time.0.max(*last);
+                }
+            }
             let what = match response {
                 Ok((now, rows)) => (self.awaited(node.host_id, now, &rows, &unasked))
                     .map(|what| format!("has yet to replay {what}")),
@@ -117,6 +126,7 @@ impl Wait<'_> {
         Found {
             pending,
             unreachable: unreachable.collect(),
+            slow_replays,
         }
     }
 

@@ -9,10 +9,10 @@ use super::definitions::Definitions;
 use super::follow::context::Context;
 use super::follow::pair::{FULL_DELTAS, Pair};
 use super::follow::{self, takeover};
-use super::pending::await_replays;
+use super::pending::{Found, await_replays};
 use super::promote::{Promotion, promote};
 use super::standby::lease::{Lease, Status};
-use super::standby::{LACKS_INDEX, Phase, Standby, StandbyTable, uuid};
+use super::standby::{LACKS_INDEX, Phase, Standby, StandbyTable, shown_time, uuid};
 use super::state::{Followed, Saved};
 use crate::error::{Error, say, warn};
 use crate::fault::Fault;
@@ -20,6 +20,25 @@ use crate::source::Source;
 
 /// How long the source may take to replay its hints and logged batches.
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(60);
+
+fn warn_of_missed_writes(found: &Found) {
+    if !found.unreachable.is_empty() {
+        warn(&format!(
+            "warning: cannot reach these nodes of the source: {}. If they have hints or logged batches of writes that \
+             failed, timed out or were made at ANY, the standby lacks those, and the source may still get them. \
+             Compare the clusters once the nodes are back",
+            found.unreachable.join(", ")
+        ));
+    }
+    for (table, millis) in &found.slow_replays {
+        warn(&format!(
+            "warning: {table}: the source replayed a hint or a logged batch too slowly for its feed, last at {}. \
+             The standby may lack that write, which had failed, timed out or been made at ANY. \
+             Unless you have compared or copied the table since then, compare the clusters",
+            shown_time(millis.saturating_mul(1_000))
+        ));
+    }
+}
 
 pub(super) struct Switch<'a> {
     context: &'a Context<'a>,
@@ -98,25 +117,17 @@ impl<'a> Switch<'a> {
             );
             self.retry(async || self.fence(&definitions).await).await?;
             fenced = ids;
-            let unreachable = self.await_replays(&definitions, true).await?;
-            if !unreachable.is_empty() {
-                warn(&format!(
-                    "warning: cannot reach these nodes of the source: {}. If they have hints or logged batches of writes that \
-                     failed, timed out or were made at ANY, the standby lacks those, and the source may still get them. \
-                     Compare the clusters once the nodes are back",
-                    unreachable.join(", ")
-                ));
-            }
+            warn_of_missed_writes(&self.await_replays(&definitions, true).await?);
             definitions = Box::pin(follow::run(self.context)).await?;
         }
     }
 
-    /// Hints and logged batches pass the fence, so the last changes must follow them. Returns the nodes that it cannot ask.
+    /// Hints and logged batches pass the fence, so the last changes must follow them.
     async fn await_replays(
         &self,
         definitions: &Definitions,
         is_fenced: bool,
-    ) -> Result<Vec<String>, Error> {
+    ) -> Result<Found, Error> {
         let mut tables = BTreeMap::new();
         for definition in takeover::followed(self.context, definitions) {
             tables.insert(uuid(&definition.id)?, definition.table.quoted());

@@ -246,7 +246,12 @@ impl BatchlogManager {
         while rest.len() > 0 {
             let slice = Vec::from_iter(rest.by_ref().take(MUTATIONS_PER_SLICE));
             let replay = async || self.replay_slice(state, row, slice.clone()).await;
-            replayed = replayed.and(copy_in_time(replay).await);
+            let copied = copy_in_time(replay).await;
+            if matches!(copied, Ok(false)) {
+                let slow_replays = self.writer.hints.backlog().slow_replays();
+                slow_replays.note(slice.iter(), self.clock.newest_time());
+            }
+            replayed = replayed.and(copied.map(drop));
             tokio::task::yield_now().await;
         }
         replayed?;

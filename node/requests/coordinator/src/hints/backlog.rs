@@ -11,6 +11,7 @@ use node_env::{Deadline, Published};
 use system_tables::system::messina_hints;
 
 use super::missed_writes::MissedWrites;
+use super::slow_replays::SlowReplays;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -37,6 +38,7 @@ pub struct HintBacklog {
     backlog: Published<Backlog>,
     stragglers: Arc<[StragglerBytes]>,
     missed_writes: Arc<MissedWrites>,
+    slow_replays: Arc<SlowReplays>,
 }
 
 /// Of one shard, in a cache line of their own: every write changes them.
@@ -79,6 +81,7 @@ impl HintBacklog {
     pub fn new(shards: u32) -> Self {
         Self {
             missed_writes: Arc::default(),
+            slow_replays: Arc::default(),
             stragglers: (0..shards).map(|_| StragglerBytes::default()).collect(),
             backlog: Published::new(Backlog {
                 unscanned_shards: shards,
@@ -92,6 +95,10 @@ impl HintBacklog {
     #[must_use]
     pub fn missed_writes(&self) -> &MissedWrites {
         &self.missed_writes
+    }
+
+    pub(crate) fn slow_replays(&self) -> &SlowReplays {
+        &self.slow_replays
     }
 
     /// How many pairs of a shard and another node have hints.

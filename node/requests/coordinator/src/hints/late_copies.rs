@@ -16,20 +16,16 @@ use smallvec::SmallVec;
 
 use super::manager::{Hint, recipients};
 use super::send::HintSender;
+use super::slow_replays::SlowReplays;
 
 /// Calls `copy`, which tells whether its copies arrived before a feed could pass their time, and once more if not.
 ///
 /// The replicas have the writes after the first call. So later failures must not keep a hint or a batch pending, which would
-/// add to the load of slow replicas and hold back the purging of tombstones.
+/// add to the load of slow replicas and hold back the purging of tombstones. Returns whether one of the calls was in time.
 pub(crate) async fn copy_in_time(
     mut copy: impl AsyncFnMut() -> Result<bool, WriteError>,
-) -> Result<(), WriteError> {
-    if !copy().await? && !matches!(copy().await, Ok(true)) {
-        tracing::warn!(
-            "replicas took a replayed write too slowly, so feeds may lack it; compare their targets with this cluster"
-        );
-    }
-    Ok(())
+) -> Result<bool, WriteError> {
+    Ok(copy().await? || matches!(copy().await, Ok(true)))
 }
 
 /// Marks the hints of a write that has missed its level. Every other hint names the token of a log partition, which its
@@ -54,13 +50,18 @@ impl HintSender<'_> {
         &self,
         mut hints: Vec<Hint>,
         deadline: Deadline,
+        slow_replays: &SlowReplays,
     ) -> Result<(), WriteError> {
-        copy_in_time(async || {
+        let copy = async || {
             let now = self.clock.newest_time();
             hints.retain_mut(|hint| copy_if_late(&mut hint.mutation.update, now));
             Ok(hints.is_empty() || self.send_copies(&hints, deadline).await?)
-        })
-        .await
+        };
+        if !copy_in_time(copy).await? {
+            let writes = hints.iter().map(|hint| &hint.mutation);
+            slow_replays.note(writes, self.clock.newest_time());
+        }
+        Ok(())
     }
 
     /// One replica that fails must not hold up the queue of another, so this fails only if a quorum may lack a copy.
@@ -128,16 +129,16 @@ mod tests {
     #[tokio::test]
     async fn replicas_that_stay_slow_keep_no_replay_pending() {
         let failed = || Err(WriteError::Failed(WriteCause::HintsTimedOut));
-        for (results, is_done) in [
-            (vec![Ok(true)], true),
-            (vec![Ok(false), Ok(true)], true),
-            (vec![Ok(false), Ok(false)], true),
-            (vec![Ok(false), failed()], true),
-            (vec![failed()], false),
+        for (results, is_in_time) in [
+            (vec![Ok(true)], Some(true)),
+            (vec![Ok(false), Ok(true)], Some(true)),
+            (vec![Ok(false), Ok(false)], Some(false)),
+            (vec![Ok(false), failed()], Some(false)),
+            (vec![failed()], None),
         ] {
             let mut results = results.into_iter();
             let copied = copy_in_time(async || results.next().unwrap()).await;
-            assert_eq!((copied.is_ok(), results.len()), (is_done, 0));
+            assert_eq!((copied.ok(), results.len()), (is_in_time, 0));
         }
     }
 

@@ -183,7 +183,7 @@ impl HintManager {
         let deadline = self.send_deadline(&marked);
         let sent = self.send_to_replicas(queue.target, hints).await?;
         HintSender::of(self)
-            .copy_late_hints(marked, deadline)
+            .copy_late_hints(marked, deadline, self.queues.backlog.slow_replays())
             .await?;
         self.counters.hints_sent.add(sent);
         self.counters.hints_discarded.add(found - sent);
