@@ -481,15 +481,9 @@ async fn run_follower(
     }
     // The end of a copy starts the builds of a standby. A comparison waits for them by itself.
     if context.standby.is_some() && (switch.is_some() || !copy.compares) {
-        let unbuilt = Box::pin(definitions::await_builds(context.to, keyspaces)).await?;
-        if !unbuilt.is_empty() {
-            return Err(format!(
-                "the target has not built {}; run this command again once it has",
-                unbuilt.join(", ")
-            )
-            .into());
-        }
+        Box::pin(definitions::await_builds(context.to, keyspaces, None)).await?;
     }
+    context.constraints.await_rebuilds(keyspaces).await?;
     if let Some(switch) = &switch {
         if refused > 0 {
             return Err("the standby lacks a part of the schema; see above".into());
@@ -550,6 +544,10 @@ async fn finish(
             )),
             Err(error) => problems.push(format!("cannot compare the schema {error}")),
         }
+    }
+    if let Some(constraints) = copy.constraints {
+        let built = constraints.await_rebuilds(keyspaces).await;
+        problems.extend(built.err().map(|error| error.0));
     }
     if different > 0 {
         problems.push(format!("{} with differences", counted(different, "table")));

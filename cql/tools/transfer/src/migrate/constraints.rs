@@ -10,6 +10,7 @@ use cql_client::quote_identifier;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{Mutex, Notify};
 
+use super::definitions;
 use super::schema::{self, execute};
 use super::state::State;
 use crate::declaration::Declaration;
@@ -195,14 +196,14 @@ impl<'a> Constraints<'a> {
         tokio::task::yield_now().await;
     }
 
-    /// Runs the statement `suspend`, and has [`Self::resume`] run `resume`. If the target refuses, the rule stays in force.
+    /// Runs the statement `suspend`, and has [`Self::resume`] run `resume`. Returns `false` if the target keeps the rule.
     pub(super) async fn suspend_rule(
         &self,
         table: &str,
         rule: &str,
         suspend: &str,
         resume: &str,
-    ) -> Result<(), Error> {
+    ) -> Result<bool, Error> {
         debug_assert!(is_rule(rule));
         let _dropping = self.dropping.lock().await;
         self.catch_signals().await;
@@ -216,8 +217,9 @@ impl<'a> Constraints<'a> {
         if let Err(why) = execute(self.to, suspend).await? {
             say(&format!("{table}: the target keeps {rule}: {why}"));
             self.state.set_constraints(table, earlier, &self.hosts)?;
+            return Ok(false);
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Adds the suspended constraints of a table, and returns how many the target refused. Those stay in the state file.
@@ -268,6 +270,21 @@ impl<'a> Constraints<'a> {
             refused += self.resume(&table).await?;
         }
         Ok(refused)
+    }
+
+    /// Waits until the views and unique indexes that this run or an earlier one has dropped are built, which a row can prevent.
+    pub(super) async fn await_rebuilds(&self, keyspaces: &[String]) -> Result<(), Error> {
+        let rebuilds = self.state.rebuilds();
+        if rebuilds.is_empty() {
+            return Ok(());
+        }
+        Box::pin(definitions::await_builds(
+            self.to,
+            keyspaces,
+            Some(&rebuilds),
+        ))
+        .await?;
+        self.state.forget_rebuilds(keyspaces)
     }
 
     /// Runs the copy. Once that has suspended constraints, SIGINT and SIGTERM add them again before they end it.

@@ -23,12 +23,13 @@ mod snapshot;
 mod tests;
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 
 use cql_types::Uuid;
 use schema_plan::definition::Table as Declared;
 
 use crate::declaration::Declaration;
-use crate::error::Error;
+use crate::error::{Error, say};
 use crate::fault::Fault;
 use crate::feed::option::CdcOption;
 use crate::source::Cluster;
@@ -211,10 +212,24 @@ pub(super) async fn unbuilt(to: &Cluster, keyspaces: &[String]) -> Result<Vec<St
     ))
 }
 
-/// Waits while builds make progress, and returns those that are not done.
-pub(super) async fn await_builds(to: &Cluster, keyspaces: &[String]) -> Result<Vec<String>, Error> {
-    let builds = Box::pin(builds::wait(to, keyspaces, |_| true)).await?;
-    Ok(Vec::from_iter(
-        builds.iter().flatten().map(ToString::to_string),
-    ))
+/// Waits while builds make progress, and fails if one is not done. `only` chooses some by their keyspaces and names.
+pub(super) async fn await_builds(
+    to: &Cluster,
+    keyspaces: &[String],
+    only: Option<&BTreeSet<(String, String)>>,
+) -> Result<(), Error> {
+    let chosen = |build: &builds::Build| {
+        only.is_none_or(|names| names.contains(&(build.keyspace.clone(), build.name.clone())))
+    };
+    let Some(unbuilt) = Box::pin(builds::wait(to, keyspaces, chosen)).await? else {
+        say(
+            "NOT COMPARED: whether the target has built its indexes and views, because its role may not read that",
+        );
+        return Ok(());
+    };
+    if unbuilt.is_empty() {
+        return Ok(());
+    }
+    let unbuilt = Vec::from_iter(unbuilt.iter().map(ToString::to_string)).join(", ");
+    Err(format!("the target has not built {unbuilt}; run this command again once it has").into())
 }

@@ -56,11 +56,11 @@ impl Kind {
 struct Rule {
     kind: Kind,
     name: String,
-    /// The resource of a view, as `system.role_permissions` names it.
-    resource: Option<String>,
+    /// The name of a view or an index, without quotes.
+    object: Option<String>,
     suspend: String,
     resume: String,
-    is_suspended: OnceCell<()>,
+    is_suspended: OnceCell<bool>,
 }
 
 /// The rules of one table of the target.
@@ -95,11 +95,11 @@ impl<'a> Rules<'a> {
         constraints: Option<&'a Constraints<'a>>,
     ) -> Result<Self, Error> {
         let (table, mut all) = (to.table.quoted(), Vec::new());
-        let mut add = |kind, name, resource, suspend, resume| {
+        let mut add = |kind, name, object, suspend, resume| {
             all.push(Rule {
                 kind,
                 name,
-                resource,
+                object,
                 suspend,
                 resume,
                 is_suspended: OnceCell::new(),
@@ -148,7 +148,7 @@ impl<'a> Rules<'a> {
             add(
                 kind,
                 format!("the {noun} {name}"),
-                (kind == Kind::View).then(|| format!("data/{keyspace}/{bare}")),
+                Some(bare.to_owned()),
                 format!("DROP {keyword} IF EXISTS {}", quote_table(keyspace, bare)),
                 schema::if_not_exists(statement),
             );
@@ -203,20 +203,34 @@ impl<'a> Rules<'a> {
         Ok(rules)
     }
 
+    /// Prepares for the changes of a followed table. Until it is copied, one of them can bring a whole stored row.
+    pub(super) async fn for_changes(
+        [from, to]: [&'a Source<'a>; 2],
+        constraints: &'a Constraints<'a>,
+    ) -> Result<Self, Error> {
+        let mut rules = Self::new([from, to], Some(constraints)).await?;
+        let (name, state) = (to.table.quoted(), constraints.state);
+        if state.has_ranges_left(&name) && state.get(&name).is_some_and(|saved| saved.was_empty) {
+            rules.kept.clear();
+        } else if !constraints.has_consent {
+            rules.kept.extend(DROPPED);
+        }
+        Ok(rules)
+    }
+
     fn suspender(&self, kind: Kind) -> Option<&Constraints<'a>> {
         self.constraints.filter(|_| !self.kept.contains(&kind))
     }
 
     /// Dropping a view revokes the permissions on it, which this role may be unable to grant again.
     async fn find_view_obstacle(&self) -> Option<String> {
-        for rule in &self.all {
-            let (Some(resource), view) = (&rule.resource, &rule.name) else {
-                continue;
-            };
+        for rule in self.of_kind(Kind::View) {
+            let (view, object) = (&rule.name, rule.object.as_ref()?);
+            let resource = format!("data/{}/{object}", self.to.table.keyspace);
             // Unlike `LIST PERMISSIONS`, this also works without an authorizer.
             let query = format!(
                 "SELECT role FROM system.role_permissions WHERE resource = {} LIMIT 1 ALLOW FILTERING",
-                quote_literal(resource)
+                quote_literal(&resource)
             );
             let roles: Result<Vec<(String,)>, _> = self.to.cluster.query(&query, ()).await;
             match roles.as_deref() {
@@ -238,7 +252,7 @@ impl<'a> Rules<'a> {
         None
     }
 
-    /// Returns whether there are such rules, and they may be suspended.
+    /// Returns whether there are such rules, and they are suspended now.
     async fn suspend(&self, kind: Kind) -> Result<bool, Error> {
         let Some(constraints) = self.suspender(kind) else {
             return Ok(false);
@@ -251,9 +265,16 @@ impl<'a> Rules<'a> {
         }
         let table = self.to.table.quoted();
         for rule in self.of_kind(kind) {
-            let suspend =
-                || constraints.suspend_rule(&table, &rule.name, &rule.suspend, &rule.resume);
-            Box::pin(rule.is_suspended.get_or_try_init(suspend)).await?;
+            let suspend = async || {
+                // The build of a vector index leaves out what it cannot index, so no row stops it.
+                if let Some(object) = rule.object.as_ref().filter(|_| kind != Kind::VectorIndex) {
+                    (constraints.state).add_rebuild(&self.to.table.keyspace, object)?;
+                }
+                (constraints.suspend_rule(&table, &rule.name, &rule.suspend, &rule.resume)).await
+            };
+            if !*Box::pin(rule.is_suspended.get_or_try_init(suspend)).await? {
+                return Ok(false);
+            }
         }
         Ok(self.has(kind))
     }

@@ -70,6 +70,9 @@ struct Contents {
     /// The host IDs of the cluster that lacks those constraints.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     target: BTreeSet<String>,
+    /// The views and unique indexes, with their keyspaces, that were dropped on the target and not yet seen built again.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    rebuilds: BTreeSet<(String, String)>,
 }
 
 pub(crate) struct State {
@@ -259,6 +262,22 @@ impl State {
         self.save()
     }
 
+    pub(super) fn rebuilds(&self) -> BTreeSet<(String, String)> {
+        self.contents.lock().0.rebuilds.clone()
+    }
+
+    pub(super) fn add_rebuild(&self, keyspace: &str, name: &str) -> Result<(), Error> {
+        let object = (keyspace.to_owned(), name.to_owned());
+        self.contents.lock().0.rebuilds.insert(object);
+        self.save()
+    }
+
+    pub(super) fn forget_rebuilds(&self, keyspaces: &[String]) -> Result<(), Error> {
+        let is_left = |(keyspace, _): &(String, String)| !keyspaces.contains(keyspace);
+        self.contents.lock().0.rebuilds.retain(is_left);
+        self.save()
+    }
+
     pub(super) fn forget(&self, table: &str) -> Result<(), Error> {
         self.contents.lock().0.tables.remove(table);
         self.save()
@@ -269,10 +288,11 @@ impl State {
             return Ok(());
         };
         let contents = self.contents.lock();
-        if contents.0.tables.is_empty() && contents.0.constraints.is_empty() {
+        let (all, _) = &*contents;
+        if all.tables.is_empty() && all.constraints.is_empty() && all.rebuilds.is_empty() {
             file.remove()
         } else {
-            file.write(&contents.0)
+            file.write(all)
         }
     }
 }

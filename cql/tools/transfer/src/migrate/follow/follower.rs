@@ -19,7 +19,7 @@ use super::{merge, snapshot};
 use crate::error::{Error, say};
 use crate::fault::{Backoff, Fault};
 use crate::feed::Feed;
-use crate::feed::change::{Operation, Page};
+use crate::feed::change::{Change, Operation, Page};
 use crate::migrate::constraints::Afterwards;
 use crate::migrate::rows::{self, SETTLING};
 use crate::migrate::rules::Rules;
@@ -367,6 +367,32 @@ impl<'a> Follower<'a> {
         self.turn.is_some()
     }
 
+    /// Writes changes row by row, and suspends the rules that refuse one. A standby exempts its follower from those.
+    /// Once the table is copied, they stay suspended for this attempt, or a busy row would have a view built again and again.
+    async fn write(&self, attempt: &Attempt<'_>, changes: &[Change]) -> Result<(), Fault> {
+        let (context, mut lifted) = (self.context, Vec::new());
+        loop {
+            let written = match &attempt.writer {
+                Writer::Replay(replay) => replay.apply(changes).await,
+                Writer::Replace(replace) => replace.apply(changes).await,
+                Writer::Ordered(_) => unreachable!("it takes whole transactions"),
+            };
+            let refusal = match written {
+                Err(Fault::Permanent(refusal)) if context.standby.is_none() => refusal.0,
+                written => return written,
+            };
+            let altering = context.altering.lock().await;
+            let sides = [attempt.from, attempt.to];
+            let rules = Box::pin(Rules::for_changes(sides, context.constraints)).await?;
+            if !Box::pin(rules.lift(&refusal, &mut lifted)).await? {
+                return Err(Fault::Permanent(Error(rules.explain(&refusal))));
+            }
+            drop(altering);
+            // The refusal has left other writes in flight.
+            tokio::time::sleep(SETTLING).await;
+        }
+    }
+
     /// With `is_exact`, the table is a copy of the source's once it has the page.
     async fn apply(&self, attempt: &Attempt<'_>, page: Page, is_exact: bool) -> Result<(), Fault> {
         let (context, pair) = (self.context, self.pair);
@@ -392,11 +418,7 @@ impl<'a> Follower<'a> {
             if let Some(lease) = attempt.lease {
                 lease.confirm().await?;
             }
-            match &attempt.writer {
-                Writer::Replay(replay) => replay.apply(changes).await?,
-                Writer::Replace(replace) => replace.apply(changes).await?,
-                Writer::Ordered(_) => unreachable!("it was applied above"),
-            }
+            self.write(attempt, changes).await?;
         }
         self.note_writing(false);
         context.count_applied(page.changes.len());
