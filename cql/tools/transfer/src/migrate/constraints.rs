@@ -212,7 +212,7 @@ impl<'a> Constraints<'a> {
         pending.insert(rule.to_owned(), resume.to_owned());
         self.state.set_constraints(table, pending, &self.hosts)?;
         say(&format!(
-            "{table}: suspending {rule} on the target until the rows are written. If the command is killed, repeat it, or run: {resume}"
+            "{table}: suspending {rule} on the target for stored rows, at most until the command ends. If the command is killed, repeat it, or run: {resume}"
         ));
         if let Err(why) = execute(self.to, suspend).await? {
             say(&format!("{table}: the target keeps {rule}: {why}"));
@@ -232,10 +232,16 @@ impl<'a> Constraints<'a> {
         self.resume_chosen(table, is_rule).await
     }
 
-    /// Creates the views and indexes that are still dropped. A copy of the schema would put the source's in their place.
+    /// Restores the views, indexes and guardrails before a copy of the schema, which must see the target's own.
     pub(super) async fn resume_dropped(&self) -> Result<(), Error> {
-        let is_dropped =
-            |name: &str| name.starts_with("the view ") || name.starts_with("the index ");
+        let is_dropped = |name: &str| {
+            let kinds = [
+                "the view ",
+                "the index ",
+                "the option large_data_guardrails_enabled",
+            ];
+            kinds.iter().any(|kind| name.starts_with(kind))
+        };
         for table in self.state.tables_with_constraints() {
             // What the target refuses stays in the state file, and counts when the command ends.
             self.resume_chosen(&table, is_dropped).await?;
@@ -284,6 +290,10 @@ impl<'a> Constraints<'a> {
             Some(&rebuilds),
         ))
         .await?;
+        // One that the target has refused to create has no build yet.
+        if !self.state.tables_with_constraints().is_empty() {
+            return Ok(());
+        }
         self.state.forget_rebuilds(keyspaces)
     }
 

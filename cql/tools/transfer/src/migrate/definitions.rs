@@ -223,7 +223,7 @@ pub(super) async fn await_builds(
     };
     let Some(unbuilt) = Box::pin(builds::wait(to, keyspaces, chosen)).await? else {
         say(
-            "NOT COMPARED: whether the target has built its indexes and views, because its role may not read that",
+            "NOT COMPARED: whether the target has built its indexes and views; grant SELECT on system.\"IndexInfo\" and system.built_views there",
         );
         return Ok(());
     };

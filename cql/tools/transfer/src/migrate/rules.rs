@@ -319,7 +319,7 @@ impl<'a> Rules<'a> {
             Kind::Cdc => {
                 return format!(
                     "{refusal}; CDC limits the size and the timestamp of a write. If the readers of the target's feed \
-                     may get a gap, run there: {} Then repeat the command, and run: {}",
+                     may get a gap, run there: {} Then repeat the command, a follower with --only rows,compare, and run: {}",
                     rule.suspend, rule.resume
                 );
             }
