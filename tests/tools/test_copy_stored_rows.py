@@ -16,10 +16,13 @@ from test_copy_dual_writes import (
     is_reread,
     is_write,
 )
+from test_standby_replays import inject
 
 clusters = test_copy_dual_writes.clusters
 
 CONSENT = "--suspend-constraints"
+FOLLOW = "--follow", "--until-caught-up"
+UNCOMPARED = "--only", "schema,rows"
 CDC = "cdc = {'enabled': true, 'preimage': 'full', 'postimage': true, 'ttl': 600}"
 STRONG = "WITH transactional_mode = 'full' AND tablets = {'min_tablet_count': 1}"
 VIEW = "CREATE MATERIALIZED VIEW v AS SELECT %s FROM t WHERE name IS NOT NULL AND k IS NOT NULL PRIMARY KEY (name, k)"
@@ -318,6 +321,89 @@ def test_a_follower_suspends_the_view_of_a_target_that_is_no_standby(clusters):
         assert "suspending the view v" in clusters.copy("--follow", "--until-caught-up", to=proxy)
     assert "with no difference" in clusters.copy(*COMPARE)
     assert viewed(clusters.sessions[1]) == rows
+
+
+@pytest.fixture
+def no_standby(clusters):
+    """The target looks like release 0.5, which cannot be a standby."""
+    with faulty(clusters.addresses[1], lambda _: False, as_release) as proxy:
+        clusters.addresses[1] = proxy
+        yield
+
+
+@pytest.mark.usefixtures("no_standby")
+@pytest.mark.parametrize("mode", [(), FOLLOW], ids=["copy", "follow"])
+def test_a_copy_without_comparison_waits_for_the_view_that_it_has_dropped(clusters, target_node, mode):
+    rows = store_row_that_its_view_refuses(clusters)
+    clusters.source("ALTER TABLE t WITH cdc = {'enabled': true}")
+    inject(target_node, "view_build_step")
+    try:
+        run = clusters.spawn("copy", "--from", clusters.addresses[0], "--to", clusters.addresses[1], clusters.keyspace, *mode, *UNCOMPARED)
+        run.expect(f"Waiting for the target to build the view {clusters.keyspace}.v")
+    finally:
+        inject(target_node, "view_build_step", "DELETE")
+    assert "suspending the view v" in run.end().text()
+    assert (clusters.keyspace, "v") in clusters.sessions[1].execute("SELECT keyspace_name, view_name FROM system.built_views")
+    assert viewed(clusters.sessions[1]) == rows
+
+
+@pytest.mark.usefixtures("no_standby")
+@pytest.mark.parametrize("mode", [(), FOLLOW], ids=["copy", "follow"])
+def test_a_copy_without_comparison_fails_as_long_as_a_row_stops_the_build_of_its_view(clusters, mode):
+    clusters.source(f"CREATE TABLE t (k int PRIMARY KEY, a blob, b blob, name text) {STRONG}")
+    for column in "ab":
+        store(clusters, f"UPDATE t SET name = 'x', {column} = ? WHERE k = 1", bytes(700_000))
+    clusters.source(f"ALTER TABLE t WITH cdc = {{'enabled': {bool(mode)}}}; {VIEW % '*'}")
+    first, again = (clusters.copy(*mode, *UNCOMPARED, status=1) for _ in range(2))
+    stopped = f"the target has not built the view {clusters.keyspace}.v (stopped until these rows are corrected"
+    assert "suspending the view v" in first and stopped in first and stopped in again
+
+
+def change_before_the_copy(clusters):
+    """Kills a follower at its first write, and changes a small column of the row. The next one applies that before it copies."""
+    with intercepted(clusters.addresses[1], before(is_write, lambda: run.kill())) as proxy:
+        run = clusters.spawn("copy", "--from", clusters.addresses[0], "--to", proxy, clusters.keyspace, "--follow", "--jobs", "1")
+        run.end(-signal.SIGKILL)
+    clusters.source("UPDATE t SET name = 'x' WHERE k = 1")
+
+
+@pytest.mark.usefixtures("no_standby")
+def test_a_follower_suspends_the_view_for_a_change_to_a_row_that_it_has_not_copied(clusters):
+    rows = store_row_that_its_view_refuses(clusters)
+    clusters.source("ALTER TABLE t WITH cdc = {'enabled': true}")
+    change_before_the_copy(clusters)
+    feed, copy = clusters.copy(*FOLLOW).split("the target assigns its own write times")
+    assert "suspending the view v" in feed and "with no difference" in copy
+    assert_same_table(clusters)
+    assert viewed(clusters.sessions[1]) == rows
+
+
+@pytest.mark.usefixtures("no_standby")
+def test_a_follower_suspends_the_index_of_a_table_in_use_only_with_consent(clusters):
+    clusters.source(f"""CREATE TABLE t (k int PRIMARY KEY, v vector<float, 2>, name text) {STRONG} AND cdc = {{'enabled': true}};
+        INSERT INTO t (k, v) VALUES (1, [0, 0]); CREATE INDEX near ON t (v) USING 'sai'""")
+    clusters.copy("--only", "schema")
+    clusters.both("INSERT INTO t (k) VALUES (2)")
+    change_before_the_copy(clusters)
+    output = clusters.copy(*FOLLOW, status=1)
+    assert f"pass {CONSENT} to suspend the index" in output and "suspending" not in output
+    output = clusters.copy(*FOLLOW, CONSENT)
+    assert "suspending the index near" in output and "with no difference" in output
+    assert_same_table(clusters)
+
+
+@pytest.mark.usefixtures("no_standby")
+def test_a_follower_suspends_the_view_of_a_copied_table_only_with_consent(clusters):
+    clusters.source(f"CREATE TABLE t (k int PRIMARY KEY, a blob, name text) {STRONG} AND cdc = {{'enabled': true}}")
+    clusters.source("INSERT INTO t (k, name) VALUES (1, 'x')")
+    clusters.copy(*FOLLOW)
+    # With CDC, the target would blame its log for the size.
+    clusters.target(f"ALTER TABLE t WITH cdc = false; {VIEW % '*'}")
+    store(clusters, "UPDATE t SET a = ? WHERE k = 1", value := bytes(700_000))
+    output = clusters.copy(*FOLLOW, "--only", "rows", status=1)
+    assert f"pass {CONSENT} to suspend the views" in output and "suspending" not in output
+    assert "suspending the view v" in clusters.copy(*FOLLOW, "--only", "rows", CONSENT)
+    assert viewed(clusters.sessions[1]) == [(1, value)]
 
 
 def test_a_view_is_not_suspended_if_that_could_revoke_permissions(clusters, start, connect):

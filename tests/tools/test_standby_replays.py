@@ -13,6 +13,7 @@ from pairs import EVENTUAL, Pair, Side, wait
 from test_copy import faulty
 
 FAIL_REPLAY = "storage_proxy_fail_replay_batch"
+TOO_SLOW = "the source replayed a hint or a logged batch too slowly"
 
 
 def inject(node, point, method="POST"):
@@ -68,8 +69,34 @@ def test_a_switch_waits_for_a_failed_batch_or_refuses(source_of):
     run.expect("Waiting, because")
     for node in nodes:
         inject(node, FAIL_REPLAY, "DELETE")
-    run.end()
+    assert TOO_SLOW not in run.end().text()
     assert keys(pair.standby) == keys(pair.source) == [1, 2, 3]
+
+
+@pytest.mark.parametrize(
+    ("fault", "statement", "replay"),
+    [
+        ("batch_logged", "BEGIN BATCH INSERT INTO $t (k) VALUES (1); INSERT INTO $t (k) VALUES (2) APPLY BATCH", "rpc_receive_write"),
+        ("rpc_receive_write", "INSERT INTO $t (k) VALUES (1)", "rpc_receive_hints"),
+    ],
+    ids=["batch", "hint"],
+)
+def test_a_switch_names_the_table_of_a_replay_that_was_too_slow_for_the_feed(source_of, fault, statement, replay):
+    nodes, pairs = source_of(3)
+    pair = pairs[0]
+    pair.source.cql(f"CREATE TABLE $other (k int PRIMARY KEY) WITH {EVENTUAL}")
+    for node in nodes:
+        inject(node, f"{replay}?action=delay&delay_ms=2100")
+        inject(node, fault)
+    with pytest.raises(RequestExecutionException):
+        write(pair.source, statement)
+    for node in nodes:
+        inject(node, fault, "DELETE")
+    wait(lambda: any(("slow_replay",) in one.source.cql("SELECT kind FROM system.messina_pending_writes") for one in pairs))
+    for node in nodes:
+        inject(node, replay, "DELETE")
+    output = pair.follow("--switch").end().text()
+    assert f"warning: {pair.source.keyspace}.t: {TOO_SLOW}" in output and output.count(TOO_SLOW) == 1
 
 
 def test_a_switch_keeps_a_write_that_was_only_a_hint_when_the_feed_passed_it(source_of):
