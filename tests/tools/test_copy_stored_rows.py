@@ -393,13 +393,13 @@ def test_a_follower_suspends_the_index_of_a_table_in_use_only_with_consent(clust
 
 
 @pytest.mark.usefixtures("no_standby")
-def test_a_follower_suspends_the_view_of_a_copied_table_only_with_consent(clusters):
+@pytest.mark.parametrize(("has_cdc", "size"), [(False, 700_000), (True, 400_000)])
+def test_a_follower_suspends_the_view_of_a_copied_table_only_with_consent(clusters, has_cdc, size):
     clusters.source(f"CREATE TABLE t (k int PRIMARY KEY, a blob, name text) {STRONG} AND cdc = {{'enabled': true}}")
     clusters.source("INSERT INTO t (k, name) VALUES (1, 'x')")
     clusters.copy(*FOLLOW)
-    # With CDC, the target would blame its log for the size.
-    clusters.target(f"ALTER TABLE t WITH cdc = false; {VIEW % '*'}")
-    store(clusters, "UPDATE t SET a = ? WHERE k = 1", value := bytes(700_000))
+    clusters.target(f"ALTER TABLE t WITH cdc = {{'enabled': {has_cdc}}}; {VIEW % '*'}")
+    store(clusters, "UPDATE t SET a = ? WHERE k = 1", value := bytes(size))
     output = clusters.copy(*FOLLOW, "--only", "rows", status=1)
     assert f"pass {CONSENT} to suspend the views" in output and "suspending" not in output
     assert "suspending the view v" in clusters.copy(*FOLLOW, "--only", "rows", CONSENT)

@@ -279,21 +279,22 @@ impl<'a> Rules<'a> {
         Ok(self.has(kind))
     }
 
-    /// The next kind of the table's rules to blame for a refusal.
-    fn suspect(&self, refusal: &str, tried: &[Kind]) -> Option<Kind> {
-        let is_left = |kind: &Kind| self.has(*kind) && !tried.contains(kind);
-        match Kind::of(refusal)? {
-            // They share one limit. A unique index is seldom the cause, and admits duplicates while it is dropped.
-            Kind::View => [Kind::View, Kind::UniqueIndex, Kind::Cdc]
-                .into_iter()
-                .find(is_left),
-            kind => Some(kind).filter(is_left),
-        }
+    /// The kinds of the table's rules to blame for a refusal, in the order in which they are suspended.
+    fn suspects(&self, refusal: &str) -> Vec<Kind> {
+        // They share one limit. A unique index is seldom the cause, and admits duplicates while it is dropped.
+        let mut kinds = match Kind::of(refusal) {
+            Some(Kind::View) => vec![Kind::View, Kind::UniqueIndex, Kind::Cdc],
+            Some(Kind::Cdc) if refusal.contains("with its views") => vec![Kind::View, Kind::Cdc],
+            kind => Vec::from_iter(kind),
+        };
+        kinds.retain(|kind| self.has(*kind));
+        kinds
     }
 
     /// Suspends what has refused a row, and returns whether to write it again. `tried` belongs to that row.
     pub(super) async fn lift(&self, refusal: &str, tried: &mut Vec<Kind>) -> Result<bool, Error> {
-        let Some(kind) = self.suspect(refusal, tried) else {
+        let mut suspects = self.suspects(refusal).into_iter();
+        let Some(kind) = suspects.find(|kind| !tried.contains(kind)) else {
             return Ok(false);
         };
         tried.push(kind);
@@ -302,11 +303,13 @@ impl<'a> Rules<'a> {
 
     /// A refusal, with the remedy if a rule in force can be its cause.
     pub(super) fn explain(&self, refusal: &str) -> String {
-        let suspect = self.suspect(refusal, &[]);
-        if let (Some(Kind::View), Some(Some(obstacle))) = (suspect, self.view_obstacle.get()) {
+        let suspects = self.suspects(refusal);
+        if let (Some(Kind::View), Some(Some(obstacle))) =
+            (suspects.first(), self.view_obstacle.get())
+        {
             return format!("{refusal}; {obstacle}");
         }
-        let kept = suspect.filter(|kind| self.suspender(*kind).is_none());
+        let kept = (suspects.into_iter()).find(|kind| self.suspender(*kind).is_none());
         let Some(rule) = kept.and_then(|kind| self.of_kind(kind).next()) else {
             return refusal.to_owned();
         };
