@@ -185,6 +185,6 @@ if is_next fuzzing; then step fuzzing fuzzing; fi
 stop shipping-build
 for suite in tools feeds console kubernetes; do await "$suite"; done
 # Only now, when no other step competes with the threads of the counted node.
-[[ $tier != full ]] || step instructions benches/instructions/run
+[[ $tier != full ]] || step instructions as_shipped benches/instructions/run
 [[ $tier != full ]] || step soak tests/soak/run --binary "$program" --duration 5m
 [[ $tier != full ]] || step disk-faults-were-tested disk_faults_were_tested

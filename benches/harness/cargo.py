@@ -9,15 +9,15 @@ ROOT = Path(__file__).resolve().parents[2]
 BUILD_TIMEOUT_S = 2 * 60 * 60
 
 
-def executable(given: Path | None, package: str, name: str, profile: str = "dist") -> Path:
-    """The `--binary` of the user, or else a build with this profile."""
+def executable(given: Path | None, package: str, name: str) -> Path:
+    """The `--binary` of the user, or else a build with the profile `dist`."""
     if given is not None:
         if not given.is_file():
             raise BenchmarkError(f"--binary {given}: no such file")
         return given.resolve()
     require("cargo", "Rust")
-    progress(f"building {name} with the profile {profile}; a first build takes many minutes")
-    command = ["cargo", "build", "--profile", profile, "--package", package, "--bin", name]
+    progress(f"building {name} with the profile dist; a first build takes many minutes")
+    command = ["cargo", "build", "--profile", "dist", "--package", package, "--bin", name]
     command += ["--message-format", "json-render-diagnostics"]
     for line in run("cargo build", command, ROOT, BUILD_TIMEOUT_S).splitlines():
         if line.startswith("{") and (path := json.loads(line).get("executable")):

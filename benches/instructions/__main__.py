@@ -23,7 +23,7 @@ def main() -> int:
     )
     parser.add_argument("--record", action="store_true", help="write the baseline")
     parser.add_argument(
-        "--binary", type=Path, help="a built requests, in place of a build with the profile release"
+        "--binary", type=Path, help="a built requests, in place of a build with the profile dist"
     )
     parser.add_argument(
         "--baseline",
@@ -34,7 +34,7 @@ def main() -> int:
     options = parser.parse_args()
 
     baseline = None if options.record else Baseline.read(options.baseline)
-    binary = cargo.executable(options.binary, "messina-benches", "requests", "release")
+    binary = cargo.executable(options.binary, "messina-benches", "requests")
     environment = {
         "compiler": machine.compiler(binary),
         "architecture": platform.machine(),
