@@ -20,6 +20,7 @@ use node_rpc::TcpNetwork;
 use node_storage::{LogOptions, Storage, StorageOptions, SyncMode};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
+use tokio::net::TcpListener;
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 
 use crate::cases::Frames;
@@ -53,19 +54,17 @@ struct Node {
 }
 
 impl Node {
-    /// Boots the one on 127.0.0.`number`; the first chooses the `port` of all.
     async fn boot(
         directory: &Path,
         number: u8,
-        port: &mut u16,
+        listener: TcpListener,
         engine: &dyn Factory,
         has_logins: bool,
     ) -> BenchResult<Self> {
-        let address = Ipv4Addr::new(127, 0, 0, number).into();
-        let listener = tokio::net::TcpListener::bind((address, *port)).await?;
-        *port = listener.local_addr()?.port();
+        let local = listener.local_addr()?;
+        let (address, port) = (local.ip(), local.port());
         let env = Env::real(RealSpawnOptions::default())?;
-        let mut options = options(&directory.join(number.to_string()), address, *port)?;
+        let mut options = options(&directory.join(number.to_string()), address, port)?;
         if has_logins {
             let given = &mut options.config.options;
             (given.authenticator, given.authorizer) =
@@ -110,18 +109,18 @@ impl InProcess {
             .build_local(LocalOptions::default())?;
         let directory = tempfile::tempdir()?;
         let connections = TaskGroup::new("connections");
-        let mut port = 0;
-        let mut start = |number| {
+        let listeners = runtime.block_on(listen(nodes))?;
+        let mut started = (1..).zip(listeners).map(|(number, listener)| {
             runtime.block_on(Node::boot(
                 directory.path(),
                 number,
-                &mut port,
+                listener,
                 engine,
                 has_logins,
             ))
-        };
-        let coordinator = start(1)?;
-        let others = (2..=nodes).map(start).collect::<BenchResult<_>>()?;
+        });
+        let coordinator = started.next().ok_or("a cluster needs a node")??;
+        let others = started.collect::<BenchResult<_>>()?;
         let client = runtime.block_on(async { pipe(&coordinator.shard, &connections) })?;
         let mut node = Self {
             runtime,
@@ -290,6 +289,24 @@ pub(crate) fn thread_cpu_time() -> BenchResult<Duration> {
         .next()
         .ok_or("failed to parse schedstat")?;
     Ok(Duration::from_nanos(nanos.parse()?))
+}
+
+/// Listens on one port of 127.0.0.1 and the following addresses.
+async fn listen(nodes: u8) -> BenchResult<Vec<TcpListener>> {
+    // The port of the first address may be in use on another, by a connection of an earlier run.
+    'ports: for _ in 0..100 {
+        let first = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+        let port = first.local_addr()?.port();
+        let mut listeners = vec![first];
+        for number in 2..=nodes {
+            match TcpListener::bind((Ipv4Addr::new(127, 0, 0, number), port)).await {
+                Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => continue 'ports,
+                bound => listeners.push(bound?),
+            }
+        }
+        return Ok(listeners);
+    }
+    Err("found no port that is free on the addresses of all nodes".into())
 }
 
 fn options(directory: &Path, address: IpAddr, storage_port: u16) -> BenchResult<NodeOptions> {
