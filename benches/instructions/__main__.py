@@ -23,7 +23,9 @@ def main() -> int:
     )
     parser.add_argument("--record", action="store_true", help="write the baseline")
     parser.add_argument(
-        "--binary", type=Path, help="a built requests, in place of a build with the profile dist"
+        "--binary",
+        type=Path,
+        help="a requests that you built with the profile dist and empty RUSTFLAGS",
     )
     parser.add_argument(
         "--baseline",
